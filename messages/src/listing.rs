@@ -85,6 +85,8 @@ pub struct TestEntry {
     pub slow: bool,
     /// Marked HEAVY: only a few may run concurrently on one machine.
     pub heavy: bool,
+    /// Marked ALONE: the test runs last, while the run has no other test on its machine.
+    pub alone: bool,
     /// Whether it is [serial](TestCase::serial).
     pub serial: bool,
     /// The test's [group](TestCase::group), of which only one test may run at a time.

@@ -39,6 +39,7 @@ pub fn entry(number: u64) -> TestEntry {
         suite: 0,
         slow: false,
         heavy: false,
+        alone: false,
         serial: false,
         group: None,
         history_key: number,

@@ -567,6 +567,7 @@ mod tests {
         for (key, text) in [
             ("jobs", "auto"),
             ("jobs", "3"),
+            ("jobs", "50%"),
             ("warm", "50"),
             ("timeout", "2m"),
             ("random-seed", "-5"),
@@ -592,8 +593,8 @@ mod tests {
     #[test]
     fn a_wrong_value_gets_its_options_message_and_its_line() {
         for (line, message) in [
-            ("jobs = 'many'", "expected a number, or auto"),
-            ("jobs = -1", "expected a number, or auto"),
+            ("jobs = 'many'", "expected a number, a percentage, or auto"),
+            ("jobs = -1", "expected a number, a percentage, or auto"),
             ("order = 'best'", "likely, longest, listed"),
             ("quiet = 'yes'", "expected a boolean"),
             ("variants = ['a', 'b']", "expected a string"),

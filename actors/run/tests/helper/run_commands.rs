@@ -160,6 +160,7 @@ impl TestCaseProvider for Commands {
             suite: 0,
             slow: false,
             heavy: false,
+            alone: false,
             serial: false,
             group: None,
             history_key: id,

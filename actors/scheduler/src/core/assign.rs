@@ -69,7 +69,8 @@ impl SchedulerCore {
     fn assess_supply(&mut self, now: Instant) -> Option<TestSupply> {
         let waiting =
             self.table.ready(|group| self.leases.is_free(group)) + self.requeued.waiting();
-        if waiting == 0 || self.stop_state.has_begun() {
+        let has_alone = self.table.has_constrained(|constraint| constraint.alone);
+        if (waiting == 0 && !has_alone) || self.stop_state.has_begun() {
             return None;
         }
         let all = || self.executors.iter().map(|(_, executor)| executor);
@@ -190,8 +191,14 @@ impl SchedulerCore {
                 reserved.extend(self.table.constraint(index).group);
             }
         }
+        // ALONE tests go last, when the executor's other slots would be idle anyway.
+        let is_end = self.all_found
+            && self
+                .table
+                .has_only_alone(|constraint| executor.fits(constraint));
         let may = |constraint: ConcurrencyConstraint| {
-            executors.admits(id, constraint, leases)
+            (is_end || !constraint.alone)
+                && executors.admits(id, constraint, leases)
                 && constraint
                     .group
                     .is_none_or(|group| !reserved.contains(&group))
@@ -202,7 +209,9 @@ impl SchedulerCore {
             self.table.keeps_order() && executor.is_local() && executor.slots() == 1;
         if is_sequential
             && executor.leased > 0
-            && self.table.has_constrained(|constraint| !may(constraint))
+            && self
+                .table
+                .has_constrained(|constraint| !constraint.alone && !may(constraint))
         {
             return None;
         }

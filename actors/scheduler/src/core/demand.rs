@@ -34,6 +34,9 @@ impl SchedulerCore {
             return None;
         }
         let mut queued = self.table.ready(|group| self.leases.is_free(group))
+            + self
+                .table
+                .waiting_alone(|constraint| !self.executors.runs_locally(constraint))
             + self.requeued.queued(QueueSection::Reassigned).len();
         for (_, executor) in self.executors.iter() {
             queued += executor.live().saturating_sub(executor.slots());

@@ -104,6 +104,16 @@ impl ExecutorTable {
         !self.working().any(|executor| executor.fits(constraint))
     }
 
+    /// Whether a test must not go to this executor because it is marked ALONE. A peer's other clients would disturb
+    /// such a test, so it only goes to a peer if this machine cannot run it.
+    pub(super) fn is_kept_from(
+        &self,
+        executor: &ExecutorState,
+        constraint: ConcurrencyConstraint,
+    ) -> bool {
+        constraint.alone && !executor.is_local() && self.runs_locally(constraint)
+    }
+
     /// Whether an executor should be given a test with this constraint now.
     pub(super) fn admits(
         &self,
@@ -114,7 +124,7 @@ impl ExecutorTable {
         let Some(executor) = self.get(id) else {
             return false;
         };
-        if !executor.may_have(constraint, leases) {
+        if !executor.may_have(constraint, leases) || self.is_kept_from(executor, constraint) {
             return false;
         }
         if constraint.group.is_none() {
@@ -263,6 +273,7 @@ impl ExecutorState {
     pub(super) fn may_have(&self, constraint: ConcurrencyConstraint, leases: &LeaseTable) -> bool {
         (!constraint.heavy || self.heavy < self.max_heavy)
             && (!constraint.serial || self.serial == 0 || self.isolates_serial)
+            && (!constraint.alone || self.leased == 0)
             && constraint.group.is_none_or(|group| leases.is_free(group))
             && self.fits(constraint)
     }
@@ -389,6 +400,7 @@ mod tests {
         local: false,
         heavy: false,
         serial: false,
+        alone: false,
         group: None,
     };
     const RAN: AnsweredLease = AnsweredLease {

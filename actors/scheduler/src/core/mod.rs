@@ -219,7 +219,7 @@ impl SchedulerCore {
         }
         self.assign(now);
         if self.leases.live() == 0 {
-            let is_stalled = self.all_found || self.table.waiting() > 0;
+            let is_stalled = self.all_found || !self.table.has_only_alone(|_| true);
             self.settle_cross_checks(now, is_stalled, effects);
             self.assign(now);
         }

@@ -212,7 +212,10 @@ impl SchedulerCore {
         };
         let index = leased.index;
         let constraint = self.table.constraint(index);
-        if leased.executor == thief || !executor.fits(constraint) {
+        if leased.executor == thief
+            || !executor.fits(constraint)
+            || self.executors.is_kept_from(executor, constraint)
+        {
             return false;
         }
         if constraint.group.is_some() && self.is_eligible(thief, executor, index) {

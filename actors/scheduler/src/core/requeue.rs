@@ -377,10 +377,11 @@ impl SchedulerCore {
 
     /// Whether the next attempt at a test must have this executor to itself.
     pub(super) fn needs_isolation(&self, id: ExecutorId, index: TestIndex) -> bool {
-        self.requeued.get(index).is_some_and(|test| {
-            test.reason == RequeueReason::Solo
-                || (test.attempt_history.is_suspect() && !self.executors.is_local(id))
-        })
+        self.table.constraint(index).alone
+            || self.requeued.get(index).is_some_and(|test| {
+                test.reason == RequeueReason::Solo
+                    || (test.attempt_history.is_suspect() && !self.executors.is_local(id))
+            })
     }
 
     /// Cancels a test's further attempt, and goes on with the results that it already has.

@@ -25,6 +25,8 @@ pub(super) struct TestStateTable {
     builds: Option<Vec<u32>>,
     /// The tests that are serial.
     serial: BTreeSet<TestIndex>,
+    /// The tests that are marked ALONE.
+    alone: BTreeSet<TestIndex>,
     /// See [`SchedulerOptions::local_suites`](crate::SchedulerOptions::local_suites).
     pub(super) local_suites: BTreeSet<SuiteId>,
     /// The suites whose tests are counted, but never queued.
@@ -61,6 +63,7 @@ impl TestStateTable {
             groups: BTreeMap::new(),
             builds: None,
             serial: BTreeSet::new(),
+            alone: BTreeSet::new(),
             local_suites: BTreeSet::new(),
             unrunnable_suites: BTreeSet::new(),
             has_unrunnable: false,
@@ -103,6 +106,9 @@ impl TestStateTable {
         }
         if entry.serial {
             self.serial.insert(index);
+        }
+        if entry.alone {
+            self.alone.insert(index);
         }
         if entry.priority.is_some() {
             self.prioritized.insert(index);
@@ -239,16 +245,33 @@ impl TestStateTable {
             .any(|(constraint, queue)| !queue.is_empty() && predicate(*constraint))
     }
 
-    /// Returns the number of queued tests, excluding those that are blocked by their group.
+    /// Returns the number of queued tests, excluding ALONE tests and those that are blocked by their group.
     pub(super) fn ready(&self, is_free: impl Fn(MutexGroup) -> bool) -> usize {
         let later =
             |(constraint, queue): (&ConcurrencyConstraint, &VecDeque<TestIndex>)| match constraint
                 .group
             {
+                _ if constraint.alone => queue.len(),
                 Some(group) => queue.len() - usize::from(is_free(group) && !queue.is_empty()),
                 None => 0,
             };
         self.waiting - self.constrained.iter().map(later).sum::<usize>()
+    }
+
+    /// Returns the number of queued ALONE tests whose constraint satisfies `predicate`.
+    pub(super) fn waiting_alone(&self, predicate: impl Fn(ConcurrencyConstraint) -> bool) -> usize {
+        let queues = self.constrained.iter();
+        queues
+            .filter(|(constraint, _)| constraint.alone && predicate(**constraint))
+            .map(|(_, queue)| queue.len())
+            .sum()
+    }
+
+    /// Whether every queued test whose constraint satisfies `predicate` is marked ALONE.
+    pub(super) fn has_only_alone(&self, predicate: impl Fn(ConcurrencyConstraint) -> bool) -> bool {
+        !self.has_plain()
+            && self.early.is_empty()
+            && !self.has_constrained(|constraint| !constraint.alone && predicate(constraint))
     }
 
     /// Whether a test with neither a constraint nor a priority is queued.
@@ -275,6 +298,7 @@ impl TestStateTable {
         ConcurrencyConstraint {
             heavy: self.flag(index, HEAVY),
             serial: self.serial.contains(&index),
+            alone: self.alone.contains(&index),
             local: self.local.contains(&index),
             group: self.groups.get(&index).copied(),
             build: self
@@ -342,11 +366,12 @@ impl TestStateTable {
 
 /// Restrictions on what may run concurrently with a test. Only a few HEAVY tests run at a time per
 /// machine, only one serial test per network namespace, and only one test of a group in the whole
-/// run. A test's suite and build may also restrict which executors can run it.
+/// run. An ALONE test has its executor to itself. A test's suite and build may also restrict which executors can run it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ConcurrencyConstraint {
     pub(super) heavy: bool,
     pub(super) serial: bool,
+    pub(super) alone: bool,
     pub(super) group: Option<MutexGroup>,
     /// Whether only this machine may run the test.
     pub(super) local: bool,
@@ -357,7 +382,7 @@ pub(super) struct ConcurrencyConstraint {
 impl ConcurrencyConstraint {
     /// Whether some other tests cannot run while this one does.
     pub(super) fn excludes_others(self) -> bool {
-        self.heavy || self.serial || self.group.is_some()
+        self.heavy || self.serial || self.alone || self.group.is_some()
     }
 
     /// Whether the test may run beside any others, on any executor.

@@ -489,6 +489,7 @@ mod tests {
             suite: 0,
             slow: false,
             heavy: false,
+            alone: false,
             serial: false,
             group: None,
             history_key: number,

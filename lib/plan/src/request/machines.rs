@@ -1,7 +1,7 @@
 //! Where tests run.
 
 use std::net::SocketAddr;
-use std::num::NonZeroUsize;
+use std::num::{NonZeroU16, NonZeroUsize};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
@@ -22,7 +22,15 @@ fn parse_jobs(text: &str) -> Result<usize, &'static str> {
     if text == "auto" {
         return Ok(0);
     }
-    text.parse().map_err(|_| "expected a number, or auto")
+    if let Some(percent) = text.strip_suffix('%') {
+        let percent: NonZeroU16 = percent
+            .parse()
+            .map_err(|_| "expected a whole percentage above 0, such as 50%")?;
+        let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
+        return Ok((processors * usize::from(percent.get()) / 100).max(1));
+    }
+    text.parse()
+        .map_err(|_| "expected a number, a percentage, or auto")
 }
 
 /// Returns the pattern of an input that is written as `!PATTERN`.
@@ -51,7 +59,7 @@ option_group! {
     /// Where tests run.
     #[command(next_help_heading = heading::OTHER_MACHINES)]
     pub struct MachineOptions {
-        /// Number of tests to run in parallel; auto or 0 means one per processor [default: auto].
+        /// Number of tests to run in parallel; auto or 0 means one per processor, and 50% half of that [default: auto].
         #[arg(short, long, value_parser = parse_jobs, value_name = "N", help_heading = heading::EXECUTION)]
         pub jobs: Option<usize>,
 

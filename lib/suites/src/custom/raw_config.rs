@@ -158,6 +158,10 @@ pub struct RawTestRecord {
     pub reason: Option<String>,
     /// The test group. Tests in the same group never run concurrently, even on different machines.
     pub group: Option<String>,
+    /// Whether the test runs at the end of the run, while no other test runs on its machine.
+    pub alone: Option<bool>,
+    /// Why the test cannot be run. It then fails without starting, whatever its expectations are.
+    pub unrunnable: Option<String>,
     /// Additional files and directories that the test needs on other machines.
     #[serde(default)]
     pub inputs: Vec<String>,

@@ -139,7 +139,7 @@ impl TestRecords {
     /// Overrides the suite's command and settings in `start` with those of a record.
     ///
     /// # Errors
-    /// Fails only if the text has changed since it was validated.
+    /// Fails if the record says that its test cannot be run.
     pub fn apply(
         &self,
         record: &ParsedRecord,
@@ -148,6 +148,9 @@ impl TestRecords {
         start: &mut StartMethod,
     ) -> Result<(), TestError> {
         let record = self.get(record)?;
+        if let Some(reason) = record.unrunnable {
+            return Err(reason.into());
+        }
         let root = run.root();
         start.program = self.programs[&record.command[0]].clone();
         start.args = record.command[1..]
@@ -323,7 +326,7 @@ impl Reader<'_> {
         Ok(Arc::clone(self.judges.entry(key).or_insert(judges.into())))
     }
 
-    /// Adds an expectation entry for a record's outcomes and group, like an `[[expect]]` table.
+    /// Adds an expectation entry for a record's outcomes and settings, like an `[[expect]]` table.
     fn add_entry(&mut self, record: &RawTestRecord) -> Result<(), String> {
         let mut entry =
             ExpectationEntry::new(&record.name, self.config.list_line, Outcomes::default());
@@ -334,7 +337,8 @@ impl Reader<'_> {
         entry.reason.clone_from(&record.reason);
         entry.mode.clone_from(&record.mode);
         entry.settings.group.clone_from(&record.group);
-        if !entry.outcomes.is_empty() || record.group.is_some() {
+        entry.settings.alone = record.alone;
+        if !entry.outcomes.is_empty() || record.group.is_some() || record.alone.is_some() {
             self.records.entries.push(entry);
         }
         Ok(())

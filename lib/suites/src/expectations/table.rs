@@ -54,6 +54,9 @@ pub struct ExpectTable {
     /// The test group. Tests in the same group never run concurrently, even on different machines.
     #[cfg_attr(test, schemars(with = "String"))]
     group: Option<Spanned<String>>,
+    /// Run each test at the end of the run, while no other test runs on its machine.
+    #[cfg_attr(test, schemars(with = "bool"))]
+    alone: Option<bool>,
     /// The command that prepares a machine for the tests.
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     setup: Option<OneOrMany>,
@@ -77,6 +80,7 @@ impl ExpectTable {
             timeout: self.timeout.as_ref().map(seconds).transpose()?,
             retries: self.retries,
             group: self.group.as_ref().map(|group| group.get_ref().clone()),
+            alone: self.alone,
             setup: self.setup.as_ref().map(read_setup).transpose()?,
             ..ExpectTableSettings::default()
         })
@@ -387,6 +391,8 @@ pub struct ExpectTableSettings {
     pub retries: Option<u32>,
     /// The test group, whose members never run concurrently.
     pub group: Option<String>,
+    /// Whether the test runs as if it were marked ALONE.
+    pub alone: Option<bool>,
     /// The command that must succeed before the test runs.
     pub setup: Option<SetupCommand>,
     /// Additional environment variables.
@@ -405,6 +411,7 @@ impl ExpectTableSettings {
             timeout: self.timeout.or(below.timeout),
             retries: self.retries.or(below.retries),
             group: self.group.or(below.group),
+            alone: self.alone.or(below.alone),
             setup: self.setup.or(below.setup),
             env: below.env.into_iter().chain(self.env).collect(),
         }
@@ -422,6 +429,7 @@ impl ExpectTableSettings {
                 .map(|timeout| format!("timeout = {}", timeout.as_secs_f64())),
             self.retries.map(|retries| format!("retries = {retries}")),
             self.group.as_ref().map(|group| format!("group = {group}")),
+            self.alone.map(|alone| format!("alone = {alone}")),
             self.setup
                 .as_ref()
                 .map(|setup| format!("setup = {}", setup.relative_argv().join(" "))),

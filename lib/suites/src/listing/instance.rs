@@ -261,6 +261,7 @@ impl<'a> TestInstance<'a> {
 
     /// Returns the scheduler's entry for the instance.
     pub fn entry(self) -> TestEntry {
+        let settings = self.settings();
         TestEntry {
             id: self.id(),
             build: 0,
@@ -271,7 +272,8 @@ impl<'a> TestInstance<'a> {
                 Some(upstream) => upstream.is_true(UpstreamProperty::Serial),
                 None => self.test.suite.info.is_serial,
             },
-            group: self.settings().test_group(),
+            alone: self.outcomes.has(Outcomes::ALONE) || settings.alone == Some(true),
+            group: settings.test_group(),
             history_key: history_key(&self.stable_id()),
             priority: None,
         }

@@ -182,6 +182,7 @@ mod tests {
             suite: 0,
             slow: false,
             heavy: false,
+            alone: false,
             serial: false,
             group: None,
             history_key: mixed(id % 100),

@@ -224,6 +224,7 @@ impl Test {
             suite: 0,
             slow: false,
             heavy: self.heavy,
+            alone: false,
             serial: false,
             group,
             history_key: self.id.0,

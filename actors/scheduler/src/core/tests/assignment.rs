@@ -39,6 +39,32 @@ fn a_second_verdict_is_a_bug_that_release_builds_ignore() {
 }
 
 #[test]
+fn alone_tests_run_here_one_by_one_after_the_others() {
+    let mut run = Run::new();
+    run.join(HERE, 4);
+    run.find([alone([100, 101]), plain([1])].concat());
+    run.join(ADA, 4);
+    run.handle(Input::AllFound);
+    assert_eq!(run.open_tests(), [1]);
+    assert_eq!(run.core.peers_wanted(), Some(0));
+    assert_eq!(run.pass(HERE).given(), [(HERE, 100, 1)]);
+    assert_eq!(run.wait(60).given(), []);
+    assert_eq!(run.pass(HERE).given(), [(HERE, 101, 1)]);
+    assert!(run.pass(HERE).ends_run());
+}
+
+#[test]
+fn without_local_slots_each_alone_test_gets_a_peer_to_itself() {
+    let mut run = Run::new();
+    run.join(HERE, 0);
+    run.find_last(alone([100, 101, 102]));
+    assert_eq!(run.core.peers_wanted(), Some(3));
+    assert_eq!(run.join(ADA, 4).given(), [(ADA, 100, 1)]);
+    assert_eq!(run.join(BOB, 4).given(), [(BOB, 101, 1)]);
+    assert_eq!(run.pass(BOB).given(), [(BOB, 102, 1)]);
+}
+
+#[test]
 fn heavy_tests_run_one_at_a_time() {
     let mut run = Run::new();
     run.join(HERE, 3);

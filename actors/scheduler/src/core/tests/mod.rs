@@ -58,6 +58,14 @@ fn heavy(tests: impl IntoIterator<Item = u64>) -> Vec<TestEntry> {
     tests.into_iter().map(heavy).collect()
 }
 
+fn alone(tests: impl IntoIterator<Item = u64>) -> Vec<TestEntry> {
+    let alone = |test| TestEntry {
+        alone: true,
+        ..fake::entry(test)
+    };
+    tests.into_iter().map(alone).collect()
+}
+
 fn serial(tests: impl IntoIterator<Item = u64>) -> Vec<TestEntry> {
     let serial = |test| TestEntry {
         serial: true,

@@ -139,6 +139,10 @@ fn is_serial(test: CaseId) -> bool {
     test.0.is_multiple_of(5)
 }
 
+fn is_alone(test: CaseId) -> bool {
+    test.0.is_multiple_of(7)
+}
+
 fn build_of(test: CaseId) -> u32 {
     u32::from(test.0.is_multiple_of(2))
 }
@@ -360,6 +364,10 @@ impl World {
             .expect("a lease for nobody");
         for lease in leases {
             assert_ne!(Some(build_of(lease.test)), lacks, "the build does not fit");
+            assert!(
+                self.all_found || !is_alone(lease.test),
+                "an ALONE test starts before the end"
+            );
             let done = self.results.contains_key(&lease.test);
             assert!(!done, "a lease for a test that has its result");
             let twice = executor
@@ -389,7 +397,11 @@ impl World {
             "two serial tests"
         );
         assert!(
-            executor.has.len() == 1 || !executor.has.iter().any(|lease| lease.alone),
+            executor.has.len() == 1
+                || !executor
+                    .has
+                    .iter()
+                    .any(|lease| lease.alone || is_alone(lease.test)),
             "it is not alone"
         );
         let mut busy = BTreeSet::new();
@@ -462,6 +474,7 @@ impl World {
                         slow,
                         heavy,
                         serial: is_serial(id),
+                        alone: is_alone(id),
                         group,
                         history_key: 0,
                     });
