@@ -7,6 +7,11 @@ use support::{Fixture, Ran, assert_output};
 /// Runs the example on a listing of this major version. `tests` holds the name, script and
 /// properties of each test.
 fn run(major: u32, tests: &[(&str, &str, Value)]) -> Ran {
+    run_in(&project(major, tests), &[])
+}
+
+/// Creates a project for [`run`].
+fn project(major: u32, tests: &[(&str, &str, Value)]) -> Fixture {
     let fixture = Fixture::empty();
     fixture.copy("conf/suites/engines/ctest", "test/ctest");
     fixture.file("build/marker", "");
@@ -22,11 +27,15 @@ fn run(major: u32, tests: &[(&str, &str, Value)]) -> Ran {
     let tests: Vec<_> = tests.iter().map(listed).collect();
     let listing = json!({ "kind": "ctestInfo", "version": { "major": major }, "tests": tests });
     fixture.file("build/listing.json", listing.to_string());
-    fixture.program("tools/ctest", "#!/bin/sh\ncat \"$2/listing.json\"\n");
+    fixture.program("tools/ctest", "#!/bin/sh\n[ $1 = --help-property-list ] && exec echo TIMEOUT DEPENDS\necho $3 $4 >$2/options\ncat \"$2/listing.json\"\n");
+    fixture
+}
+
+fn run_in(fixture: &Fixture, args: &[&str]) -> Ran {
     let tools = fixture.path("tools");
     let path = format!("{}:{}", tools.display(), std::env::var("PATH").unwrap());
     let mut command = fixture.in_environment(support::runner_path());
-    command.args(["--outdir=build", "--no-network"]);
+    command.args(["--outdir=build", "--no-network"]).args(args);
     command.current_dir(fixture.root()).env("PATH", path);
     Ran(command.output().unwrap())
 }
@@ -42,13 +51,23 @@ fn each_property_gives_ctests_verdict() {
         ("env", "test $A = x=y", json!({ "ENVIRONMENT": ["A=x=y"] })),
         ("will fail", "exit 1", will_fail()),
         ("prints", "echo {good} >&2; exit 3", prints()),
+        (
+            "bracket",
+            "echo [",
+            json!({ "PASS_REGULAR_EXPRESSION": ["^[[]"] }),
+        ),
+        (
+            "bracket",
+            "true",
+            json!({ "OUR_OWN": "x", "RUN_SERIAL": true }),
+        ),
         ("does not skip", "true", skips()),
         ("skips", "echo no GPU", skips()),
         ("skips with 1", "echo no GPU; exit 1", skips()),
         ("skips by code", "exit 77", skips()),
         ("disabled", "exit 1", json!({ "DISABLED": true })),
     ];
-    assert_output(&run(1, &healthy), 0, &["9 tests: 5 passed, 4 skipped"]);
+    assert_output(&run(1, &healthy), 0, &["11 tests: 7 passed, 4 skipped"]);
     let broken = [
         ("a, b", "exit 1", json!({})),
         ("will fail", "true", will_fail()),
@@ -66,8 +85,54 @@ fn each_property_gives_ctests_verdict() {
 
 #[test]
 #[ignore = "needs python3"]
-fn what_the_lister_does_not_know_is_refused_by_name() {
-    let tests = [("b", "true", json!({ "DEPENDS": ["a"] }))];
-    assert_output(&run(1, &tests), 5, &["b has the property DEPENDS"]);
+fn a_test_that_cannot_be_honored_stays_red_and_blocks_no_other() {
+    let tests = [
+        ("a", "true", json!({})),
+        ("b", "true", json!({ "DEPENDS": ["a"] })),
+    ];
+    let tree = project(1, &tests);
+    let refused = [
+        "cannot run the test: it has the property DEPENDS",
+        "1 passed, 1 failed",
+    ];
+    assert_output(&run_in(&tree, &["--write-expectations"]), 1, &refused);
+    tree.file("known-failures.txt", "ctest/b FAIL\n");
+    assert_output(&run_in(&tree, &[]), 1, &refused);
+    assert_output(&run_in(&tree, &["ctest/a"]), 0, &["1 passed"]);
+    tree.file("runner.toml", "exclude = ['ctest/b']\n");
+    assert_output(&run_in(&tree, &[]), 0, &["1 passed"]);
     assert_output(&run(2, &[]), 5, &["unknown format of ctest's listing"]);
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_multi_config_build_needs_one_of_its_configurations() {
+    let tree = project(1, &[("a", "true", json!({}))]);
+    tree.file(
+        "build/CMakeCache.txt",
+        "CMAKE_GENERATOR:INTERNAL=Ninja Multi-Config\nCMAKE_CONFIGURATION_TYPES:STRING=Debug;Release\n",
+    );
+    let suite = support::runs::text(&tree, "test/ctest/suite.toml");
+    for (option, code) in [("", 5), (" -C Fast", 5), (" -C Release", 0)] {
+        tree.file(
+            "test/ctest/suite.toml",
+            suite.replace("{build}", &format!("{{build}}{option}")),
+        );
+        assert_output(&run_in(&tree, &[]), code, &[]);
+    }
+    assert_eq!(support::runs::text(&tree, "build/options"), "-C Release\n");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn tests_that_share_any_lock_never_overlap() {
+    let script = "mkdir held && sleep 0.05 && rmdir held";
+    let locks = |names: &[&str]| json!({ "RESOURCE_LOCK": names });
+    let tests = [
+        ("a", script, locks(&["x"])),
+        ("b", script, locks(&["y", "x"])),
+        ("c", script, locks(&["y"])),
+        ("d", script, json!({ "RUN_SERIAL": true })),
+    ];
+    assert_output(&run_in(&project(1, &tests), &["-j4"]), 0, &["4 passed"]);
 }

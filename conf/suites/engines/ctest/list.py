@@ -1,12 +1,18 @@
-"""Prints CTest's tests as records. Lists nothing if a test has a property that a record cannot express."""
+"""Prints CTest's tests as records. A test that a record cannot express is marked as one that cannot be run.
+
+usage: list.py BUILD [OPTION...], where the options are ctest's, such as -C Release.
+"""
+import argparse
+import functools
 import json
 import re
 import subprocess
 import sys
+from pathlib import Path
 from typing import Any
 
 # These only select, order or describe tests.
-IGNORED = {"COST", "LABELS", "PROCESSORS", "DEF_SOURCE_LINE", "_BACKTRACE_TRIPLES", "ATTACHED_FILES", "ATTACHED_FILES_ON_FAIL"}
+IGNORED = {"COST", "LABELS", "PROCESSORS", "MEASUREMENT", "DEF_SOURCE_LINE", "_BACKTRACE_TRIPLES", "ATTACHED_FILES", "ATTACHED_FILES_ON_FAIL"}
 # ctest's default, in seconds.
 TIMEOUT = 1500
 # GoogleTest prints this for a skipped test, and exits with 0.
@@ -15,28 +21,68 @@ GOOGLETEST_SKIP = [r"\[  SKIPPED \]"]
 PRINT_EXIT_CODE = ["sh", "-c", '"$@" || { code=$?; [ $((code / 32)) = 4 ] && exit $code; echo "[exit code $code]"; }', "sh"]
 
 
+class UnrunnableError(Exception):
+    """Why a test cannot be run as ctest would run it."""
+
+
 def regex(pattern: str) -> str:
-    """Translates one of CMake's patterns, in which braces and all escaped characters are literal."""
-    return re.sub(r"\\(.)|([{}])", lambda literal: re.escape(literal[1] or literal[2]), pattern)
+    """Translates one of CMake's patterns, in which braces, escaped characters and all characters in brackets are literal."""
+
+    def translate(part: re.Match[str]) -> str:
+        if part[1] or part[2]:
+            return re.escape(part[1] or part[2])
+        return f"[{part[3]}" + re.sub(r"[][\\&~]", r"\\\g<0>", part[4]) + "]"
+
+    translated = re.sub(r"\\(.)|([{}])|\[(\^?)(.[^]]*)\]", translate, pattern)
+    try:
+        re.compile(translated)
+    except re.error as error:
+        raise UnrunnableError(f"its pattern {pattern!r} is invalid: {error}") from error
+    return translated
 
 
-def record(test: dict[str, Any]) -> dict[str, Any]:
-    name = test["name"]
+@functools.cache
+def is_custom(name: str) -> bool:
+    """Whether a property is the project's own, and so means nothing to ctest."""
+    listed = subprocess.run(["ctest", "--help-property-list"], capture_output=True, text=True, check=False).stdout.split()
+    return "TIMEOUT" in listed and name not in listed
+
+
+def properties_of(test: dict[str, Any]) -> dict[str, Any]:
+    return {entry["name"]: entry["value"] for entry in test.get("properties", []) if entry["name"] not in IGNORED}
+
+
+def groups_of_locks(tests: list[dict[str, Any]]) -> dict[str, str]:
+    """Returns the group of each lock. A test has only one group, so the locks that one test takes together share theirs."""
+    joined: dict[str, set[str]] = {}
+    for test in tests:
+        locks = set().union(*(joined.get(lock, {lock}) for lock in properties_of(test).get("RESOURCE_LOCK", [])))
+        joined |= dict.fromkeys(locks, locks)
+    return {lock: min(locks) for lock, locks in joined.items()}
+
+
+def record(test: dict[str, Any], groups: dict[str, str]) -> dict[str, Any]:
     # Each property is removed once it is handled.
-    properties = {entry["name"]: entry["value"] for entry in test.get("properties", []) if entry["name"] not in IGNORED}
+    properties = properties_of(test)
     if properties.pop("DISABLED", False):
-        return {"name": name, "command": ["false"], "outcomes": "SKIP", "reason": "DISABLED"}
+        return {"command": ["false"], "outcomes": "SKIP", "reason": "DISABLED"}
     if "command" not in test:
-        sys.exit(f"{name} is not built")
+        raise UnrunnableError("its program is not built")
+    if not all("=" in variable[1:] for variable in properties.get("ENVIRONMENT", [])):
+        raise UnrunnableError("its ENVIRONMENT has an entry that is not NAME=VALUE")
+    for file in properties.pop("REQUIRED_FILES", []):
+        if not Path(properties["WORKING_DIRECTORY"], file).exists():
+            raise UnrunnableError(f"its required file {file} is missing")
     fields = {
-        "name": name,
         "command": test["command"],
         "cwd": properties.pop("WORKING_DIRECTORY"),
         "env": dict(variable.split("=", 1) for variable in properties.pop("ENVIRONMENT", [])),
         "timeout": properties.pop("TIMEOUT", 0) or TIMEOUT,
     }
-    if len(properties.get("RESOURCE_LOCK", [])) == 1:
-        [fields["group"]] = properties.pop("RESOURCE_LOCK")
+    if locks := properties.pop("RESOURCE_LOCK", []):
+        fields["group"] = groups[locks[0]]
+    if properties.pop("RUN_SERIAL", False):
+        fields["alone"] = True
     judge: dict[str, Any] = {}
     if "SKIP_RETURN_CODE" in properties:
         judge["skip-exit-code"] = properties.pop("SKIP_RETURN_CODE")
@@ -56,12 +102,43 @@ def record(test: dict[str, Any]) -> dict[str, Any]:
                 judge |= {"stream": "both", check: "(?s-m)" + "|".join(map(regex, patterns))}
         if "stdout" in judge:
             judge["exit-code"] = "any"
-    if unsupported := [key for key, value in properties.items() if value]:
-        sys.exit(f"{name} has the property {', '.join(unsupported)}, which this lister cannot honor")
+    if unsupported := [key for key, value in properties.items() if value and not is_custom(key)]:
+        raise UnrunnableError(f"it has the property {', '.join(unsupported)}, which only ctest can honor")
     return {**fields, "judge": judge}
 
 
-listing = json.loads(subprocess.check_output(["ctest", "--test-dir", sys.argv[1], "--show-only=json-v1"]))
-if listing.get("kind") != "ctestInfo" or listing.get("version", {}).get("major") != 1:
-    sys.exit(f"unknown format of ctest's listing: {listing.get('kind')} {listing.get('version')}")
-print("\n".join([json.dumps(record(test)) for test in listing["tests"]]))
+def check_configuration(build: str, chosen: str | None) -> None:
+    """Exits unless a multi-config build has the chosen configuration. ctest would silently leave out its tests."""
+    cache = Path(build, "CMakeCache.txt")
+    settings = dict(re.findall(r"(?m)^(\w+):\w+=(.*)", cache.read_text(errors="replace"))) if cache.exists() else {}
+    known = settings.get("CMAKE_CONFIGURATION_TYPES", "").split(";")
+    is_multi_config = re.search("Multi-Config|Visual Studio|Xcode", settings.get("CMAKE_GENERATOR", ""))
+    if is_multi_config and (chosen or "").lower() not in map(str.lower, known):
+        sys.exit(f"this build has several configurations: add -C with one of {', '.join(known)} to `list` in suite.toml")
+
+
+def main() -> None:
+    build, *options = sys.argv[1:]
+    parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
+    parser.add_argument("-C", "--build-config")
+    check_configuration(build, parser.parse_known_args(options)[0].build_config)
+    listing = json.loads(subprocess.check_output(["ctest", "--test-dir", build, *options, "--show-only=json-v1"]))
+    if listing.get("kind") != "ctestInfo" or listing.get("version", {}).get("major") != 1:
+        sys.exit(f"unknown format of ctest's listing: {listing.get('kind')} {listing.get('version')}")
+    groups = groups_of_locks(listing["tests"])
+    names: set[str] = set()
+    for test in listing["tests"]:
+        # Different directories may use the same name. Later tests get a number.
+        name, number = test["name"], 1
+        while name in names:
+            number += 1
+            name = f"{test['name']}~{number}"
+        names.add(name)
+        try:
+            fields = record(test, groups)
+        except UnrunnableError as error:
+            fields = {"command": ["false"], "unrunnable": str(error)}
+        print(json.dumps({"name": name, **fields}))
+
+
+main()
