@@ -1,5 +1,7 @@
 //! A small run only reads what it selects.
 
+use std::fs;
+
 use support::runs::text;
 use support::test262::checkout;
 use support::{Fixture, Ran, assert_output, runner_path, until};
@@ -94,4 +96,49 @@ fn a_glob_selects_records_in_directories_that_it_does_not_search() {
     let run = |glob| tree.subcommand(&["--no-network", glob]);
     assert_output(&run("**/*.js"), 1, &["2 tests: 1 passed, 1 failed"]);
     assert_output(&run("**/*.none"), 2, &["**/*.none"]);
+}
+
+/// Runs `runner`, and returns the number of bytes that it read from histories.
+fn history_bytes_read(tree: &Fixture, args: &[&str]) -> u64 {
+    // With one process for each trace file, no call is split over two lines.
+    let traces = Fixture::empty();
+    let mut strace = tree.in_environment("strace");
+    strace
+        .args(["-ffy", "-s0", "-etrace=read,pread64", "-o"])
+        .args([traces.path("trace").as_os_str(), runner_path().as_ref()])
+        .args(args);
+    let ran = Ran(strace.current_dir(tree.root()).output().unwrap());
+    assert_output(&ran, 0, &[]);
+    let mut bytes = 0;
+    for trace in fs::read_dir(traces.root()).unwrap() {
+        let calls = fs::read_to_string(trace.unwrap().path()).unwrap_or_default();
+        for call in calls.lines().filter(|call| call.contains(".sqlite>")) {
+            bytes += call.rsplit(' ').next().unwrap().parse::<u64>().unwrap();
+        }
+    }
+    bytes
+}
+
+#[test]
+#[ignore = "needs strace"]
+fn one_test_and_why_read_only_a_small_part_of_a_large_history() {
+    let tree = Fixture::with(&[("a", "true")]);
+    assert_output(&tree.subcommand(&["--no-variants"]), 0, &[]);
+    let history = tree.path("out/.flotilla/history.sqlite");
+    let add_other_tests = "
+        CREATE TEMP TABLE more AS
+            WITH RECURSIVE numbers(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < 30000)
+            SELECT results.* FROM numbers, results;
+        UPDATE more SET test = rowid;
+        INSERT INTO results SELECT * FROM more;
+        INSERT INTO tests SELECT test, 'other/' || test, 'default' FROM more;";
+    let connection = rusqlite::Connection::open(history).unwrap();
+    connection.execute_batch(add_other_tests).unwrap();
+    drop(connection);
+
+    assert!(history_bytes_read(&tree, &["--no-variants", "mjsunit"]) > 1_000_000);
+    for args in [["--no-variants", "mjsunit/a"], ["why", "mjsunit/a"]] {
+        let bytes = history_bytes_read(&tree, &args);
+        assert!((1..300_000).contains(&bytes), "{args:?}: {bytes}");
+    }
 }

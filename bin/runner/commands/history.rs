@@ -109,7 +109,8 @@ pub fn main(
         .iter()
         .flat_map(|(reader, names)| names.iter().map(move |name| (reader, name)))
     {
-        let mut kept = reader.tests(configuration, |test| {
+        let ids = reader.few_ids(|id| wanted.matches(TestIdParts::new(id).path, |_| ()))?;
+        let mut kept = reader.tests(configuration, ids.as_deref(), |test| {
             let name = TestIdParts::new(&test.id);
             let mut selectors = Vec::new();
             let is_wanted = wanted.matches(name.path, |text| selectors.push(text.to_owned()));

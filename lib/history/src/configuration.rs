@@ -13,9 +13,17 @@ pub struct BuildHistory {
     /// What a run of several builds appends to the IDs of this one's tests, as in `s/a (stress, x64.debug)`.
     /// The file has them without it, so that a run of this build alone finds them.
     pub label: Option<String>,
+    /// The stored IDs of the run's tests, if there are at most [`MAX_LOOKUPS`](crate::MAX_LOOKUPS). The run
+    /// then reads only their results.
+    pub selected_ids: Option<Vec<String>>,
 }
 
 impl BuildHistory {
+    /// Makes the run read only the results of the tests with these IDs in the run.
+    pub fn select(&mut self, ids: &[String]) {
+        self.selected_ids = Some(ids.iter().filter_map(|id| self.stored_id(id)).collect());
+    }
+
     /// Returns the stored ID of a run's test, or `None` if that belongs to another build.
     pub fn stored_id(&self, id: &str) -> Option<String> {
         match &self.label {

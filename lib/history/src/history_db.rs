@@ -21,11 +21,25 @@ const WRITE_RESULT: &str = "INSERT OR REPLACE INTO results VALUES \
 /// An SQL condition that matches the rows of the configuration named by the first parameter.
 pub(crate) const IN_CONFIGURATION: &str =
     "configuration = (SELECT c.id FROM configurations AS c WHERE c.name = ?1)";
+/// The maximum number of tests that a query looks up by key. For more tests, it reads the whole
+/// configuration.
+pub const MAX_LOOKUPS: usize = 1000;
 /// How many days results are kept after a test's last run; older ones reveal little about the
 /// current test. Only days with runs are counted, so a clock that jumps ahead costs just one day.
 const RETENTION_DAYS: i64 = 90;
 /// The minimum interval between prunes, in seconds (one day).
 const PRUNE_INTERVAL: u64 = 24 * 60 * 60;
+
+/// Returns an SQL condition that matches the results of the tests with these IDs, or all results.
+pub(crate) fn among_tests(ids: Option<&[String]>) -> String {
+    let Some(ids) = ids else {
+        return "TRUE".into();
+    };
+    let keys = ids
+        .iter()
+        .map(|id| history_key(id).cast_signed().to_string());
+    format!("test IN ({})", Vec::from_iter(keys).join(","))
+}
 
 /// The history of one run's configurations, open for writing. Times are in seconds since 1970.
 #[derive(Debug)]
@@ -62,8 +76,8 @@ impl HistoryDb {
         }
     }
 
-    /// Returns the last result of each test, by its ID in `build`'s run. Stops early with partial results once
-    /// `should_continue` returns false, because reading half a million tests takes a while.
+    /// Returns the last result of each test that `build`'s run needs, by its ID in that run. Stops early with
+    /// partial results once `should_continue` returns false, because reading half a million tests takes a while.
     pub fn last_results(
         &self,
         build: &BuildHistory,
@@ -75,7 +89,8 @@ impl HistoryDb {
             let sql = format!(
                 "SELECT test, millis, samples, flaky_last OR NOT as_expected, last_run, outcome, last_change,
                      CASE WHEN ?2 OR flaky_last OR NOT as_expected THEN (SELECT id FROM tests WHERE key = test) END
-                 FROM results WHERE {IN_CONFIGURATION}"
+                 FROM results WHERE {IN_CONFIGURATION} AND {}",
+                among_tests(build.selected_ids.as_deref())
             );
             let mut statement = connection.prepare(&sql)?;
             let mut results = LastResults::default();

@@ -29,6 +29,7 @@ mod writer;
 
 pub use configuration::{BuildHistory, ConfigurationNames};
 pub use database::{DatabaseError, check_writable};
+pub use history_db::MAX_LOOKUPS;
 pub use past_results::{LastResult, PastResults};
 pub use reader::{HistoryReader, LastFailure, LastRun, OutstandingTest, TestHistory};
 pub use record::{MeanDuration, OrdinaryRun, TestRecord, UnrunTest};

@@ -6,7 +6,9 @@ use flotilla_messages::{FailureConditions, history_key};
 use rusqlite::{OptionalExtension, params};
 
 use crate::database::{Database, DatabaseError};
-use crate::history_db::{IN_CONFIGURATION, RESULT_COLUMNS, read_record, read_time};
+use crate::history_db::{
+    IN_CONFIGURATION, MAX_LOOKUPS, RESULT_COLUMNS, among_tests, read_record, read_time,
+};
 use crate::record::{OrdinaryRun, TestRecord};
 
 /// A read-only handle to a history. It never migrates a file, or moves a damaged one aside.
@@ -75,19 +77,48 @@ impl HistoryReader {
         })
     }
 
-    /// Returns the tests of this configuration that `wanted` accepts, in no particular order.
+    /// Returns the IDs that `wanted` accepts, in any configuration, or `None` if there are more than
+    /// [`MAX_LOOKUPS`]. This is much quicker than reading the tests' results.
+    ///
+    /// # Errors
+    /// [`DatabaseError`] if the file cannot be read.
+    pub fn few_ids(
+        &self,
+        mut wanted: impl FnMut(&str) -> bool,
+    ) -> Result<Option<Vec<String>>, DatabaseError> {
+        self.0.with_connection(|connection| {
+            let mut statement = connection.prepare("SELECT id FROM tests")?;
+            let mut rows = statement.query([])?;
+            let mut ids = Vec::new();
+            while let Some(row) = rows.next()? {
+                let id = row.get_ref(0)?.as_str()?;
+                if wanted(id) {
+                    ids.push(id.to_owned());
+                }
+                if ids.len() > MAX_LOOKUPS {
+                    return Ok(None);
+                }
+            }
+            Ok(Some(ids))
+        })
+    }
+
+    /// Returns the tests of this configuration that `wanted` accepts, in no particular order. With `ids`,
+    /// only those tests are read.
     ///
     /// # Errors
     /// [`DatabaseError`] if the file cannot be read.
     pub fn tests(
         &self,
         configuration: &str,
+        ids: Option<&[String]>,
         mut wanted: impl FnMut(&TestHistory) -> bool,
     ) -> Result<Vec<TestHistory>, DatabaseError> {
         self.0.with_connection(|connection| {
             let mut statement = connection.prepare(&format!(
                 "SELECT results.*, tests.id, tests.variation FROM results JOIN tests ON tests.key = results.test
-                 WHERE {IN_CONFIGURATION}"
+                 WHERE {IN_CONFIGURATION} AND {}",
+                among_tests(ids)
             ))?;
             let mut rows = statement.query([configuration])?;
             let mut tests = Vec::new();

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_history::{
-    BuildHistory, ConfigurationNames, HistoryWriter, OrdinaryRun, PastResults, UnrunTest,
-    VerdictRecorder,
+    BuildHistory, ConfigurationNames, HistoryWriter, MAX_LOOKUPS, OrdinaryRun, PastResults,
+    UnrunTest, VerdictRecorder,
 };
 use flotilla_messages::{RunEnd, TestCaseProvider};
 use flotilla_os::PathExt;
@@ -38,6 +38,8 @@ pub struct RunHistory {
 impl RunHistory {
     /// Starts loading the history in the background. Returns `None` if there is nowhere to store
     /// it, or if its thread cannot be spawned. `rerun` is what `--rerun-failed` has selected.
+    ///
+    /// The selection must be final, unless it [has a whole suite](BuildMatrix::has_whole_suite).
     pub fn open(
         build_matrix: &BuildMatrix,
         request: &RunRequest,
@@ -57,7 +59,11 @@ impl RunHistory {
         let run = rerun
             .is_none_or(|rerun| rerun.last_run.is_taken_over)
             .then(|| ordinary_run(request));
-        match HistoryWriter::start(build_histories(&descriptions, request), run.as_ref()) {
+        let mut builds = build_histories(&descriptions, request);
+        if let Some(ids) = build_matrix.few_ids(MAX_LOOKUPS) {
+            builds.iter_mut().for_each(|build| build.select(&ids));
+        }
+        match HistoryWriter::start(builds, run.as_ref()) {
             Ok(writer) => Some(Self {
                 writer,
                 repeats: build_matrix.repeats(),
@@ -189,7 +195,7 @@ pub fn joint_history(
     Some(BuildHistory {
         path: file_path(descriptions, request)?,
         configurations: configuration_names(descriptions, request),
-        label: None,
+        ..BuildHistory::default()
     })
 }
 

@@ -152,12 +152,26 @@ pub fn older_changes(
             "({variation}) {now} since {since}, {before} before that (from the history)"
         ))
     };
-    let kept = history.tests(&configuration(run, test), |kept| {
-        TestIdParts::new(&kept.id).path == test.path
+    let ids = if results.is_empty() {
+        history.few_ids(|id| is_id_of(test, id))?
+    } else {
+        Some(
+            results
+                .iter()
+                .filter_map(|result| result.id.clone())
+                .collect(),
+        )
+    };
+    let kept = history.tests(&configuration(run, test), ids.as_deref(), |kept| {
+        is_id_of(test, &kept.id)
     })?;
     Ok(Vec::from_iter(
         kept.into_iter().filter_map(line).collect::<BTreeSet<_>>(),
     ))
+}
+
+fn is_id_of(test: &TestQuery, id: &str) -> bool {
+    TestIdParts::new(id).path == test.path
 }
 
 /// Reads a run to the end, and returns its findings for a test.

@@ -43,7 +43,9 @@ fn contents(place: &Place) -> Vec<String> {
     let reader = HistoryReader::open(&place.path()).unwrap().unwrap();
     assert_eq!(reader.configurations().unwrap(), [SAMPLE_CONFIGURATION]);
     let mut lines = reader.unrun(SAMPLE_CONFIGURATION).unwrap();
-    for TestHistory { id, record, .. } in reader.tests(SAMPLE_CONFIGURATION, |_| true).unwrap() {
+    for TestHistory { id, record, .. } in
+        reader.tests(SAMPLE_CONFIGURATION, None, |_| true).unwrap()
+    {
         let TestRecord {
             runs,
             unexpected,

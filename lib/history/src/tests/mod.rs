@@ -86,7 +86,7 @@ fn start(path: &Path) -> HistoryWriter {
     let build = BuildHistory {
         path: path.to_owned(),
         configurations: CONFIGURATION.into(),
-        label: None,
+        ..BuildHistory::default()
     };
     HistoryWriter::start(vec![build], None).unwrap()
 }
@@ -491,7 +491,7 @@ fn what_is_kept_can_be_looked_at_while_a_run_writes() {
     let past = HistoryReader::open(&place.path()).unwrap().unwrap();
     assert_eq!(past.configurations().unwrap(), [CONFIGURATION]);
     let mut failed = past
-        .tests(CONFIGURATION, |test| test.record.failed_last())
+        .tests(CONFIGURATION, None, |test| test.record.failed_last())
         .unwrap();
     failed.sort_by(|one, other| one.id.cmp(&other.id));
     assert_eq!(
@@ -502,9 +502,13 @@ fn what_is_kept_can_be_looked_at_while_a_run_writes() {
         ["a", "b"]
     );
     assert_eq!(failed[1].record, place.db().record("b").unwrap().unwrap());
-    assert!(past.tests("another", |_| true).unwrap().is_empty());
+    assert!(past.tests("another", None, |_| true).unwrap().is_empty());
     writer.execute_batch("COMMIT").unwrap();
-    assert!(past.tests(CONFIGURATION, |_| true).unwrap().is_empty());
+    assert!(
+        past.tests(CONFIGURATION, None, |_| true)
+            .unwrap()
+            .is_empty()
+    );
 }
 
 /// Regression: SQLite wants to create a file beside the history.
@@ -536,7 +540,7 @@ fn a_history_is_read_where_nothing_may_be_written() {
         HistoryReader::open(&place.path())
             .unwrap()
             .unwrap()
-            .tests(CONFIGURATION, |_| true)
+            .tests(CONFIGURATION, None, |_| true)
             .unwrap()
             .len()
     };
@@ -594,7 +598,7 @@ fn tests_that_have_not_run_for_ninety_days_are_forgotten() {
         (None, vec![CONFIGURATION.to_owned()])
     );
     let past = HistoryReader::open(&place.path()).unwrap().unwrap();
-    let left = past.tests(CONFIGURATION, |_| true).unwrap();
+    let left = past.tests(CONFIGURATION, None, |_| true).unwrap();
     assert_eq!(
         left.iter().map(|kept| kept.id.as_str()).collect::<Vec<_>>(),
         ["new"]
@@ -628,7 +632,7 @@ fn a_view_in_the_place_of_a_table_is_not_evaluated() {
 
 fn count_tests(place: &Place) -> usize {
     let reader = HistoryReader::open(&place.path()).unwrap().unwrap();
-    reader.tests(CONFIGURATION, |_| true).unwrap().len()
+    reader.tests(CONFIGURATION, None, |_| true).unwrap().len()
 }
 
 #[test]
@@ -663,4 +667,31 @@ fn a_file_leaves_wal_mode_and_keeps_its_results() {
     let mode = connection.pragma_query_value(None, "journal_mode", |row| row.get::<_, String>(0));
     assert_eq!(mode.unwrap(), "delete");
     assert_eq!(count_tests(&place), 2);
+}
+
+#[test]
+fn a_run_of_few_tests_knows_only_their_results() {
+    let place = Place::new();
+    let results = [
+        ("a (v)", Outcome::Fail),
+        ("b (v)", Outcome::Fail),
+        ("c (v)", Outcome::Pass),
+    ];
+    run(
+        &place.path(),
+        &results.map(|(id, outcome)| noted(id, outcome, 7)),
+    );
+    let mut build = BuildHistory {
+        path: place.path(),
+        configurations: CONFIGURATION.into(),
+        label: Some("debug".into()),
+        selected_ids: None,
+    };
+    build.select(&["a (v, debug)", "b (v, release)", "c (v, debug)"].map(String::from));
+    let writer = HistoryWriter::start(vec![build], None).unwrap();
+    let known = writer.known();
+    assert!(known.wait(Duration::from_secs(30)));
+    writer.flush_and_stop(Duration::from_secs(30));
+    assert_eq!(known.failed_ids(), ["a (v, debug)"]);
+    assert!(known.last(history_key("c (v, debug)")).is_some());
 }

@@ -259,8 +259,11 @@ impl TestPlan {
         }
         let selectors = select(&mut setup.options, request, &snapshot);
         let build_matrix = open(&setup, request, &selectors, intent)?;
-        // Open the history first, so that it loads while the suites are being listed.
-        if intent == PlanIntent::Run && !request.policy.no_history {
+        // A whole suite needs the whole history, which loads while the suite is being listed. Other runs
+        // list their tests first, and then read only the results of those.
+        let keeps_history = intent == PlanIntent::Run && !request.policy.no_history;
+        let opens_history_first = build_matrix.has_whole_suite();
+        if keeps_history && opens_history_first {
             for_run.history = RunHistory::open(&build_matrix, request, snapshot.rerun.as_ref());
         }
         build_matrix
@@ -287,6 +290,10 @@ impl TestPlan {
                 return Err(plan.nothing_to_rerun(request));
             }
             resolved => resolved?,
+        }
+        if keeps_history && !opens_history_first {
+            plan.for_run.history =
+                RunHistory::open(&plan.build_matrix, request, plan.rerun.as_ref());
         }
         if matches!(intent, PlanIntent::Run | PlanIntent::Check) {
             plan.cases = plan.runnable_cases(request)?;

@@ -294,13 +294,28 @@ impl BuildMatrix {
         !self.suites().all(|suite| suite.info.has_portable_results)
     }
 
-    /// Returns the files of the selected tests, or `None` if finding them would take a walk of a whole
-    /// suite.
-    pub fn selected_files(&self) -> Option<Vec<PathBuf>> {
-        if self
-            .suites()
+    /// Whether finding the selected tests takes a walk of a whole suite.
+    pub fn has_whole_suite(&self) -> bool {
+        self.suites()
             .any(|suite| suite.filter.prefixes().any(str::is_empty))
-        {
+    }
+
+    /// Returns the stable IDs of the selected tests, or `None` if there are more than `limit`, or if the selection
+    /// [has a whole suite](Self::has_whole_suite).
+    pub fn few_ids(&self, limit: usize) -> Option<Vec<String>> {
+        // Counting the files first avoids reading the sources of a large selection.
+        if self.has_whole_suite() || self.trees().flat_map(TestTree::tests).nth(limit).is_some() {
+            return None;
+        }
+        let names = self.entries().filter_map(|entry| self.name_of(entry.id));
+        let ids = Vec::from_iter(names.take(limit + 1).map(|name| name.id()));
+        (ids.len() <= limit).then_some(ids)
+    }
+
+    /// Returns the files of the selected tests, or `None` if the selection
+    /// [has a whole suite](Self::has_whole_suite).
+    pub fn selected_files(&self) -> Option<Vec<PathBuf>> {
+        if self.has_whole_suite() {
             return None;
         }
         let mut files = Vec::new();
