@@ -1,6 +1,7 @@
 //! `runner diff`: shows how test results changed between two runs.
 
-use std::io;
+use std::panic::resume_unwind;
+use std::{io, thread};
 
 use clap::{ArgMatches, Parser};
 use flotilla_messages::{ExitCode, RunOutcome};
@@ -8,7 +9,7 @@ use flotilla_plan::request::CallerEnvironment;
 use flotilla_report::Console;
 use flotilla_report::diff::{RecordedResults, RunDiff};
 use flotilla_report::printable::printable_json;
-use flotilla_report::record::RunRef;
+use flotilla_report::record::{EventLogReader, RunRef};
 
 use super::error::CommandError;
 use super::error::INCOMPLETE;
@@ -50,9 +51,14 @@ pub fn main(
 ) -> Result<ExitCode, CommandError> {
     let args: DiffCommand = from_matches(matches);
     let records = RecordedRuns::new(args.location, environment);
-    let old = results(&records, &args.old)?;
-    let new = results(&records, &args.new)?;
-    let difference = RunDiff::between(&old, &new);
+    let (old, new) = (records.open(&args.old)?, records.open(&args.new)?);
+    // Each record of a large suite takes seconds to read.
+    let (old, new) = thread::scope(|scope| {
+        let old = scope.spawn(|| results(old));
+        let new = results(new);
+        (old.join().unwrap_or_else(|panic| resume_unwind(panic)), new)
+    });
+    let difference = RunDiff::between(&old?, &new?);
     let text = if args.json {
         printable_json(&difference.json()).into_owned()
     } else {
@@ -73,8 +79,7 @@ pub fn main(
     }
 }
 
-fn results(records: &RecordedRuns, run: &RunRef) -> Result<RecordedResults, CommandError> {
-    let mut reader = records.open(run)?;
+fn results(mut reader: EventLogReader) -> Result<RecordedResults, CommandError> {
     let results = RecordedResults::from_run(&mut reader)?;
     reader.check_ended()?;
     if reader.brief().conclusion.status == RunOutcome::CouldNotStart {

@@ -253,6 +253,7 @@ pub fn first_failure(reader: EventLogReader) -> Option<String> {
 /// Returns the test in a run that the user most likely meant.
 pub fn nearest_test(mut reader: EventLogReader, text: &str) -> Option<String> {
     let mut names = BTreeSet::new();
+    reader.skip_progress();
     for event in reader.by_ref().flatten() {
         if let EventKind::Finished(report) = event.kind {
             names.insert(report.name.path());

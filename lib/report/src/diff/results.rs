@@ -104,6 +104,7 @@ impl RecordedResults {
     /// Fails if the log is corrupt.
     pub fn from_run(reader: &mut EventLogReader) -> Result<Self, RecordError> {
         let mut results = Self::default();
+        reader.skip_progress();
         reader.play(&mut |event| results.note(event))?;
         results.finish(reader)?;
         Ok(results)

@@ -34,6 +34,7 @@ impl ScoredResults {
     /// Reads the log of a run.
     pub fn from_run(mut reader: EventLogReader) -> Result<Self, RecordError> {
         let mut scored = Self::new(&reader);
+        reader.skip_progress();
         reader.play(&mut |event| scored.note(event))?;
         scored.finish(&reader)?;
         Ok(scored)

@@ -412,3 +412,21 @@ proptest! {
         prop_assert_eq!(log_of(&reader_of(log.clone()).map(Result::unwrap).collect::<Vec<_>>()), log);
     }
 }
+
+#[test]
+fn skipping_the_progress_lines_removes_only_their_events() {
+    let is_progress =
+        |event: &Event| matches!(event.kind, EventKind::Placed(_) | EventKind::Started { .. });
+    let all = recorded();
+    assert!(all.iter().any(is_progress));
+    let log = log_of(&all);
+    let others = reader_of(log.clone())
+        .flatten()
+        .filter(|event| !is_progress(event));
+    let mut reader = reader_of(log);
+    reader.skip_progress();
+    assert_eq!(
+        Vec::from_iter(reader.flatten().map(|event| event.elapsed)),
+        Vec::from_iter(others.map(|event| event.elapsed))
+    );
+}
