@@ -1,5 +1,6 @@
 //! Opens the current checkout, with the options on the command line.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 use flotilla_history::ConfigurationNames;
@@ -20,6 +21,8 @@ pub struct CurrentTree {
     build_matrix: BuildMatrix,
     /// The configurations, if the command line has options that may choose them.
     chosen: Option<ConfigurationNames>,
+    /// The result of [`Self::misspelling_message`], which has to list all tests.
+    misspelling: OnceCell<Option<String>>,
 }
 
 impl CurrentTree {
@@ -48,6 +51,7 @@ impl CurrentTree {
         Ok(Self {
             build_matrix,
             chosen,
+            misspelling: OnceCell::new(),
         })
     }
 
@@ -73,13 +77,16 @@ impl CurrentTree {
 
     /// Returns the error message for a selector that matches nothing, if the tree contains a
     /// similar name.
-    pub fn misspelling_message(&self) -> Option<String> {
-        let mut unmatched = self.build_matrix.unmatched();
-        self.build_matrix.add_suggestions(&mut unmatched);
-        unmatched
-            .iter()
-            .rfind(|unmatched| unmatched.nearest.is_some())
-            .map(omitted::no_match_message)
+    pub fn misspelling_message(&self) -> Option<&str> {
+        let message = self.misspelling.get_or_init(|| {
+            let mut unmatched = self.build_matrix.unmatched();
+            self.build_matrix.add_suggestions(&mut unmatched);
+            unmatched
+                .iter()
+                .rfind(|unmatched| unmatched.nearest.is_some())
+                .map(omitted::no_match_message)
+        });
+        message.as_deref()
     }
 
     /// Returns the tree's information about a test, for each build that contains it.

@@ -131,10 +131,16 @@ impl Inquiry<'_> {
             asked: test.name(),
             ..TestExplanation::default()
         };
-        let searched = store
-            .as_ref()
-            .map(|store| records::search_all_runs(store, &test, &mut answer.notes))
-            .unwrap_or_default();
+        let searched = store.as_ref().map_or_default(|store| {
+            // Searching all records for a misspelled name would take seconds. The history distinguishes such a name
+            // from that of a deleted test.
+            let is_misspelled = tree.as_ref().is_ok_and(|tree| {
+                tree.names().is_empty()
+                    && records::is_unknown_to_history(store, &test)
+                    && tree.misspelling_message().is_some()
+            });
+            records::search_runs(store, &test, is_misspelled, &mut answer.notes)
+        });
         let last = reader.as_ref().and_then(EventLogReader::number);
         // Explain the latest run that contains the test, or the latest overall if none does. Prefer
         // the configuration that the options choose.
@@ -224,7 +230,7 @@ impl Inquiry<'_> {
         CommandError::NoMatch(match tree {
             Ok(tree) if tree.names().is_empty() => tree
                 .misspelling_message()
-                .unwrap_or_else(|| message(nearest_recorded())),
+                .map_or_else(|| message(nearest_recorded()), String::from),
             Ok(_) => format!(
                 "no test matches '{text}': {} has no such variant",
                 test.path

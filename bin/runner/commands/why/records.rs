@@ -37,11 +37,12 @@ pub struct SearchedRun {
     pub label: RunLabel,
 }
 
-/// Searches all runs in a store for a test, and returns them sorted by start time. Unreadable runs
-/// add a note instead.
-pub fn search_all_runs(
+/// Searches the runs in a store for a test, and returns them sorted by start time. Unreadable runs
+/// add a note instead. With `only_last`, the older runs are not searched.
+pub fn search_runs(
     store: &RecordStore,
     test: &TestQuery,
+    only_last: bool,
     notes: &mut Vec<String>,
 ) -> Vec<SearchedRun> {
     let name = test
@@ -64,7 +65,10 @@ pub fn search_all_runs(
         })
     };
     let mut note = |error: RecordError| notes.push(format!("Ignored: {error}"));
-    let numbers = store.numbers().map_err(&mut note).unwrap_or_default();
+    let mut numbers = store.numbers().map_err(&mut note).unwrap_or_default();
+    if only_last {
+        numbers = Vec::from_iter(numbers.into_iter().max());
+    }
     let mut all: Vec<_> = map_in_parallel(&numbers, THREADS, read)
         .into_iter()
         .filter_map(|run| run.map_err(&mut note).ok())
@@ -168,6 +172,14 @@ pub fn older_changes(
     Ok(Vec::from_iter(
         kept.into_iter().filter_map(line).collect::<BTreeSet<_>>(),
     ))
+}
+
+/// Whether the history can be read, and has never heard of a test.
+pub fn is_unknown_to_history(store: &RecordStore, test: &TestQuery) -> bool {
+    let Ok(Some(history)) = HistoryReader::open(&store.history()) else {
+        return false;
+    };
+    matches!(history.few_ids(|id| is_id_of(test, id)), Ok(Some(ids)) if ids.is_empty())
 }
 
 fn is_id_of(test: &TestQuery, id: &str) -> bool {

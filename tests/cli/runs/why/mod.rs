@@ -43,3 +43,18 @@ fn run(tree: &Fixture, args: &[&str], code: i32) {
         code,
     );
 }
+
+#[test]
+fn a_deleted_test_is_found_in_an_older_run_although_its_name_looks_misspelled() {
+    let tree = Fixture::with(&[("array-sort", "true"), ("array-sorts", "false")]);
+    run(&tree, &[], 1);
+    std::fs::remove_file(tree.path("test/mjsunit/array-sorts.js")).unwrap();
+    run(&tree, &[], 0);
+    assert_output(
+        &tree,
+        &["mjsunit/array-sorts"],
+        &["FAIL", "does not have this test"],
+    );
+    let misspelled = tree.subcommand(&["why", "mjsunit/array-sorz"]);
+    support::assert_output(&misspelled, 2, &["mjsunit/array-sort"]);
+}
