@@ -569,3 +569,23 @@ fn a_worktree_of_test262_belongs_to_the_project_that_names_it() {
         &["1 passed"],
     );
 }
+
+#[test]
+fn changed_works_if_test262_is_unpacked_below_an_ignored_directory() {
+    let tree = Fixture::empty();
+    let checkout = support::test262::checkout();
+    support::copy(
+        &checkout.path("harness"),
+        &tree.path("third_party/test262/harness"),
+    );
+    tree.file("third_party/test262/test/a/old.js", PASSES);
+    tree.file("runner.toml", "test262 = 'third_party/test262'");
+    tree.file("test/s/suite.toml", SUITE);
+    tree.file("test/s/a.sh", "true");
+    tree.file(".gitignore", "third_party/");
+    tree.init_repository();
+    tree.file("test/s/a.sh", "true # edited");
+    let ran = run_in(&tree, "", "--list -E changed(HEAD)");
+    assert_output(&ran, 0, &["s/a"]);
+    assert!(!ran.stdout().contains("old"), "{}", ran.all());
+}

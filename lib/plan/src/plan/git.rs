@@ -142,7 +142,12 @@ impl<'a> GitClient<'a> {
         let mut nested = BTreeSet::new();
         for dir in &suites {
             match repository_of(dir) {
-                Some(repository) if repository == top => nested.extend(self.ignored(dir)?),
+                Some(repository) if repository == top => {
+                    // Git fails if it is asked what it ignores below an ignored directory.
+                    if self.manages(dir)? {
+                        nested.extend(self.ignored(dir)?);
+                    }
+                }
                 repository => nested.extend(repository.map(PathBuf::from)),
             }
         }
