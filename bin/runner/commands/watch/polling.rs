@@ -32,7 +32,8 @@ use super::keys::{KeyAction, Keyboard};
 const MIN_INTERVAL: Duration = Duration::from_millis(200);
 /// Polling each kind of file uses at most `1 / IDLE_FACTOR` of a processor.
 const IDLE_FACTOR: u32 = 10;
-/// A file that has not changed for this long is assumed to be completely written.
+/// An engine or library that has not changed for this long is assumed to be completely linked. Other
+/// files are written at once, so they only have to be the same in two polls.
 const QUIET_TIME: Duration = Duration::from_millis(500);
 /// The depth below the test root at which a new suite has its `suite.toml`.
 const SUITE_DEPTH: usize = 2;
@@ -80,9 +81,9 @@ impl WatchedFiles {
     /// watched, in case planning fails.
     pub fn begin_round(&mut self, request: &RunRequest) {
         self.request = request.clone();
-        let engines = std::mem::take(&mut self.files.engines);
         self.files = RunDependencies {
-            engines,
+            engines: std::mem::take(&mut self.files.engines),
+            engine_files: std::mem::take(&mut self.files.engine_files),
             ..RunDependencies::from_request(request)
         };
         for path in &self.files.inputs {
@@ -179,7 +180,7 @@ impl WatchedFiles {
         keyboard: &mut Keyboard,
     ) -> Result<Wakeup, StopReason> {
         let mut seen = self.stamps.clone();
-        let mut last_change = Instant::now();
+        let mut linked_at = Instant::now();
         let mut suites = SuitePoll::new();
         let at_end: Stamps = self
             .stamps
@@ -191,12 +192,14 @@ impl WatchedFiles {
                 return Err(reason);
             }
             let polled_at = Instant::now();
-            let mut is_quiet = polled_at.saturating_duration_since(last_change) >= QUIET_TIME;
+            let mut is_quiet = polled_at >= linked_at;
             for (path, state) in &mut seen {
                 let current = stamp(path);
                 if std::mem::replace(state, current) != current {
-                    last_change = Instant::now();
                     is_quiet = false;
+                    if self.files.engine_files.contains(path) {
+                        linked_at = Instant::now() + QUIET_TIME;
+                    }
                 }
             }
             let pause = MIN_INTERVAL.max(polled_at.elapsed() * IDLE_FACTOR);

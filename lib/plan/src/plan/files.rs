@@ -22,6 +22,8 @@ use crate::tree::omitted::test_root;
 pub struct RunDependencies {
     /// The programs under test, except those that the run may build.
     pub engines: BTreeSet<PathBuf>,
+    /// The `inputs` that a build writes: the engines with their libraries and snapshots.
+    pub engine_files: BTreeSet<PathBuf>,
     /// The files that people edit or build: the engines with their libraries and snapshots, the
     /// settings, the lists, and each test's source and expected file.
     pub inputs: BTreeSet<PathBuf>,
@@ -57,7 +59,8 @@ impl RunDependencies {
             let engine = build
                 .main_engine
                 .map(|path| request.test_target.root.join(path));
-            files.inputs.extend(engine);
+            files.inputs.extend(engine.clone());
+            files.engine_files.extend(engine);
         }
         files
     }
@@ -166,11 +169,13 @@ impl RunDependencies {
     }
 
     fn add_engine(&mut self, engine: PathBuf, library_path: &[PathBuf]) {
-        self.inputs.extend(with_files_beside(&engine));
+        let mut files = Vec::from_iter(with_files_beside(&engine));
         match requirements(std::slice::from_ref(&engine), library_path) {
-            Ok(found) => self.inputs.extend(found.libraries.into_values()),
+            Ok(found) => files.extend(found.libraries.into_values()),
             Err(error) => log::debug!("the libraries of {} are unknown: {error}", engine.display()),
         }
+        self.inputs.extend(files.iter().cloned());
+        self.engine_files.extend(files);
         self.engines.insert(engine);
     }
 
