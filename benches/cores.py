@@ -4,12 +4,34 @@ import argparse
 import json
 import os
 import shutil
+import statistics
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from measuring import Failed, Row, need, ratio, run, seconds
 from owners import start_machines, verdicts
 from peers import Cluster
+
+
+def busy_seconds(cores: list[str], work: Callable[[], object]) -> float:
+    """Returns how long these cores are busy during `work`. Unlike the time of a child, that includes the daemons."""
+
+    def ticks() -> int:
+        rows = [line.split() for line in Path("/proc/stat").read_text().splitlines()]
+        # The columns are user, nice, system, idle, iowait, irq and softirq.
+        return sum(int(row[column]) for row in rows if row[0].removeprefix("cpu") in cores for column in (1, 2, 3, 6, 7))
+
+    before = ticks()
+    work()
+    return (ticks() - before) / os.sysconf("SC_CLK_TCK")
+
+
+def remote_test_count(log: Path) -> int:
+    events = map(json.loads, log.read_text().splitlines())
+    count = sum(event["type"] == "test_finished" and bool(event.get("peer")) for event in events)
+    if not count:
+        raise Failed("the peer ran no test")
+    return count
 
 
 def real_cores(options: argparse.Namespace, work: Path) -> Iterator[Row]:
@@ -53,8 +75,15 @@ def real_cores(options: argparse.Namespace, work: Path) -> Iterator[Row]:
         what = f"Duktape, {len(expected):,} test262 runs with a list, on two machines"
         yield ratio(f"{what}, whose peer starts empty, against one", 1, with_list(with_peer), with_list(alone))
         yield ratio(f"{what}, against one", options.runs(7), with_list(with_peer), with_list(alone), target=0.6)
-        yield ratio(f"{what}, against both cores in one machine", options.runs(7), with_list(with_peer), with_list(both_cores),
-                    target=1.07)
+
+        def cost_of_remote_test() -> float:
+            local = busy_seconds(cores, with_list(both_cores))
+            shared = busy_seconds(cores, with_list(with_peer))
+            return 1000 * (shared - local) / remote_test_count(log)
+
+        costs = sorted(cost_of_remote_test() for _ in range(options.runs(7)))
+        yield Row(f"{what}: CPU time that a remote test adds, against both cores in one machine", statistics.median(costs), "ms",
+                  target=1.5, detail=f"{len(costs)} pairs, {costs[0]:.2f} to {costs[-1]:.2f}")
 
         row = ratio("", 1, without_list(with_peer), without_list(alone))
         outcomes = list(verdicts(log).values())

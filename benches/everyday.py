@@ -19,6 +19,11 @@ BROKEN_SHARE = 0.1
 PASSING = "language/expressions/addition/S11.6.1_A1"
 FAILING = "language/expressions/addition/S11.6.1_A2.1_T1"
 EDITED = "language/statements/with/S12.10_A1.1_T1"
+WATCHED = "language/expressions/addition/S11.6.1_A2.1_T2"
+MISSPELLED = "test262/language/expressions/adition/S11.6.1_A1"
+WAITING = "Waiting for the engine or a test to change"
+# The most that a change may cost, as a ratio to the old build.
+NO_SLOWER = 1.05
 
 # Runs no JavaScript. It fails tests that are marked as broken, and runner's smoke test for errors, which has no frontmatter.
 ENGINE = r"""
@@ -85,10 +90,31 @@ class Project:
         self.forget_later_records()
         return seconds(self.command(*words), good=(exit_code,))
 
-    def report(self):
-        """Writes the HTML report of a full run. Returns the seconds that it takes."""
+    def read_records(self, *words: object) -> float:
+        """Returns the seconds of a command that takes no options of a run."""
         self.forget_later_records()
-        return seconds([*self.runner, "runs", "replay", "1", "--root", self.root, "--html", self.page])
+        return seconds([*self.runner, *words, "--root", self.root])
+
+    def report(self, number: int = 1) -> float:
+        """Writes the HTML report of a full run. Returns the seconds that it takes. Only run 1 has no predecessor."""
+        return self.read_records("runs", "replay", str(number), "--html", self.page)
+
+    def edit_under_watch(self) -> float:
+        """Returns the seconds from an edit of a test to the end of the run that `--watch` starts."""
+        self.forget_later_records()
+        command = self.command("--watch", WATCHED)
+        with subprocess.Popen(command, stdin=DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as runner:
+            ends = (line for line in runner.stdout if WAITING in line)
+            next(ends)
+            # A user's edit comes at any point between two polls.
+            time.sleep(1.5 + random.random())
+            edited = time.perf_counter()
+            append(self.root, WATCHED, "// Edited.")
+            next(ends)
+            took = time.perf_counter() - edited
+            runner.send_signal(signal.SIGINT)
+            runner.communicate()
+        return took
 
     def interrupt(self, *words):
         """Interrupts a full run that is well under way. Returns the seconds until it exits."""
@@ -127,7 +153,7 @@ def write_checkout(options, work):
         shutil.copytree(options.test262 / name, root / name)
     shutil.copy(options.test262 / "features.txt", root)
     tests = {str(file.relative_to(root / "test").with_suffix("")) for file in root.glob("test/**/*.js")}
-    tests = sorted(tests - {PASSING, FAILING, EDITED})
+    tests = sorted(tests - {PASSING, FAILING, EDITED, WATCHED})
     for test in random.Random(7).sample(tests, int(BROKEN_SHARE * len(tests))):
         append(root, test, "// BROKEN")
     compile_c(ENGINE, work / "engine")
@@ -153,18 +179,23 @@ def everyday(options, work):
 
     def row(what, measure, runs=5, target=None):
         if old:
-            return ratio(f"{what}: new against old", options.runs(runs), lambda: measure(new), lambda: measure(old))
+            return ratio(f"{what}: new against old", options.runs(runs), lambda: measure(new), lambda: measure(old), NO_SLOWER)
         return Row(what, median(options.runs(runs), lambda: measure(new)), "s", target)
 
     yield row("one test", lambda project: project.seconds(PASSING), runs=15)
     yield row("`why`", lambda project: project.seconds("why", PASSING), runs=7, target=1)
-    yield row("the HTML report of a full run", Project.report)
+    yield row("`why` with a misspelled name", lambda project: project.seconds("why", MISSPELLED, exit_code=2))
+    yield row("`history TEST`", lambda project: project.seconds("history", PASSING), runs=15)
+    yield row("`diff` of two full runs", lambda project: project.read_records("diff"), runs=3)
+    yield row("the HTML report of a full run, with a predecessor", lambda project: project.report(RECORDS), runs=3)
+    yield row("the HTML report of a full run", Project.report, runs=3)
     size = new.page.stat().st_size / 1e6
     if old:
         old_size = old.page.stat().st_size / 1e6
         yield Row("its size: new against old", size / old_size, detail=f"{size:.3f} MB against {old_size:.3f} MB")
     else:
         yield Row("its size", size, "MB")
+    yield row("from an edit to its result in `--watch`", Project.edit_under_watch, runs=9)
     append(new.root, FAILING, "// BROKEN")
     yield row("one failing test with `--html`", lambda project: project.seconds(FAILING, "--html", work / "page.html", exit_code=1), runs=31, target=1)
     yield row("`--rerun-failed` with one failing file", lambda project: project.seconds("--rerun-failed", exit_code=1))
@@ -172,7 +203,7 @@ def everyday(options, work):
     # A test that has just failed would start before the listing is complete.
     shutil.copy(options.test262 / "test" / f"{FAILING}.js", new.root / "test" / f"{FAILING}.js")
     for project in filter(None, [new, old]):
-        project.seconds(FAILING)
+        project.seconds(FAILING, WATCHED)
     yield row("until the first test of a full run starts", Project.until_first_start, runs=11)
     yield row("from Ctrl-C to the exit", Project.interrupt, runs=21)
     append(new.root, EDITED, "// Edited.")

@@ -2,12 +2,14 @@
 
 import random
 import resource
+import time
 from argparse import Namespace
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from pathlib import Path
 
 from measuring import Row, median, need, ratio, run
+from peers import Cluster, stub_tree, until_joined
 
 LISTED = "kind = 'list'\nlist = 'cat names'\ncommand = 'true {flags} {name}'\nvariants = true\n"
 CHECKED = "files = '*.txt'\ncommand = 'cat {file}.out'\njudge.expected = '{file}'\njudge.compare = 'filecheck'\n"
@@ -68,7 +70,7 @@ def identical_checks(root: Path, size: int) -> list[str]:
 def precise_cpu_time(runner: Path, root: Path, args: list[str]) -> float:
     """Like `cpu_time`, whose clock ticks are too coarse for the small inputs."""
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
-    run([runner, "--no-config", "--no-network", "--no-history", *args], cwd=root)
+    run([runner, "--no-config", "--no-network", *args], cwd=root)
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
@@ -81,7 +83,7 @@ def growth(options: Namespace, work: Path) -> Iterator[Row]:
         for size in 10, 1:
             root = work / f"{write.__name__}-{size}"
             (root / "test/s").mkdir(parents=True)
-            runs.append(partial(precise_cpu_time, options.runner, root, write(root, size)))
+            runs.append(partial(precise_cpu_time, options.runner, root, ["--no-history", *write(root, size)]))
         yield ratio(f"CPU time for ten times {write.__doc__}", options.runs(5), runs[0], runs[1], target=15)
 
 
@@ -90,6 +92,7 @@ def selection(options: Namespace, work: Path) -> Iterator[Row]:
     root = need(options.test262, "--test262")
 
     def listing(*args: str) -> float:
+        """The warm-up run fills the cache of frontmatter, which `--no-history` would turn off."""
         return float(median(options.runs(5), lambda: precise_cpu_time(options.runner, root, ["--list", *args])))
 
     names = run([options.runner, "--no-config", "--list"], cwd=root).decode().splitlines()
@@ -102,4 +105,26 @@ def selection(options: Namespace, work: Path) -> Iterator[Row]:
     yield Row("added by 5,000 printed names", listing("--test-list", str(work / "names")) - plain, "s", target=0.5)
 
 
-BENCHMARKS = [growth, selection]
+def joining(options: Namespace, work: Path) -> Iterator[Row]:
+    """how the wait for a peer grows with the number of unchanged files"""
+    small = 200 if options.quick else 20_000
+    roots = []
+    for count in 10 * small, small:
+        root = stub_tree(work / str(count), ["one"])
+        for number in range(count):
+            file = root / "data" / str(number // 100) / str(number)
+            file.parent.mkdir(parents=True, exist_ok=True)
+            file.write_text(f"{number} of {count}")
+        roots.append(root)
+    # The runner does not trust more recent timestamps, and would reread these files in every run.
+    time.sleep(3)
+    with Cluster(options, work) as cluster:
+        cluster.add_peers(1)
+        joins = [partial(until_joined, cluster.on_peers(root, "--inputs=data")) for root in roots]
+        for join in joins:
+            join()
+        what = f"until a peer is ready: {10 * small:,} unchanged files, against {small:,}"
+        yield ratio(what, options.runs(5), *joins, target=15)
+
+
+BENCHMARKS = [growth, selection, joining]
