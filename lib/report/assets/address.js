@@ -22,6 +22,12 @@ function route(main, views, onshow = () => {}) {
   /** The view in `main`, with its entry. */
   let current;
   let previousGesture, pending, timer;
+  /** The scroll positions from before the user's latest input, which may have changed them. */
+  let position = scrollPositions();
+
+  function scrollPositions() {
+    return { top: scrollY, listTop: main.querySelector(".list")?.scrollTop };
+  }
 
   function flush() {
     if (pending && history.state === current.entry) history.replaceState(current.entry, "", pending);
@@ -36,7 +42,7 @@ function route(main, views, onshow = () => {}) {
       flush();
       if (hash === location.hash) return;
       // The view goes on changing, so the earlier entry only keeps its position.
-      keep({ entry: current.entry, top: scrollY });
+      keep({ entry: current.entry, ...position });
       current.entry = Math.random();
       history.pushState(current.entry, "", hash);
     } else {
@@ -58,8 +64,7 @@ function route(main, views, onshow = () => {}) {
   function leave() {
     // The focused link is about to be removed, so move the focus.
     if (main.contains(document.activeElement)) main.focus({ preventScroll: true });
-    const lists = [...main.querySelectorAll(".list")].map((list) => [list, list.scrollTop]);
-    keep({ ...current, nodes: [...main.childNodes], top: scrollY, lists });
+    keep({ ...current, nodes: [...main.childNodes], ...scrollPositions() });
     previousGesture = pending = null;
   }
 
@@ -97,13 +102,17 @@ function route(main, views, onshow = () => {}) {
     if (earlier?.nodes) {
       enter(earlier.view, earlier.closing);
       fill(main, earlier.nodes);
-      for (const [list, top] of earlier.lists) list.scrollTop = top;
     } else build();
-    if (earlier) scrollTo(0, earlier.top);
+    if (!earlier) return;
+    main.querySelector(".list")?.scrollTo(0, earlier.listTop);
+    scrollTo(0, earlier.top);
   }
 
   // A new view scrolls to what the address names.
   history.scrollRestoration = "manual";
   addEventListener("hashchange", show);
+  for (const type of ["click", "keydown", "input"]) {
+    addEventListener(type, () => (position = scrollPositions()), { capture: true });
+  }
   show();
 }

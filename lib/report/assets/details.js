@@ -61,6 +61,9 @@ function attemptEvidence(attempt, since) {
     attempt.difference && block("Diff", differenceLines(attempt.difference)),
     attempt.stderr && block("Standard error", colored(attempt.stderr)),
     attempt.stdout && block("Standard output", colored(attempt.stdout)),
+    attempt.command &&
+      attempt.variables &&
+      h("p.note.warn", `Set ${attempt.variables.join(", ")} as the run did before you use a command. This report has no values of --env.`),
     commandBlock("Command", attempt.command),
     commandBlock("Rerun and check the result", attempt.rerun),
   );

@@ -107,6 +107,14 @@ function explorer(view, groups, rowsOf = (tests) => tests) {
   const choice = h("select", { "aria-label": "Which tests", onchange: () => update("click") }, options);
   const chosen = choices.findIndex((group) => group.key === (view.state.get("only") ?? ""));
   choice.selectedIndex = Math.max(0, chosen);
+  const configuration = h(
+    "select",
+    { "aria-label": "Configuration", onchange: () => update("click") },
+    h("option", { value: "" }, "all configurations"),
+    configurations.map((label) => h("option", { value: label }, label)),
+  );
+  const linkedConfiguration = view.state.get("configuration");
+  configuration.selectedIndex = configurations.indexOf(linkedConfiguration) + 1;
   const status = h("p.status", { role: "status" });
   const pane = h("section.card", { "aria-label": "The selected test" });
   const list = new VirtualList(testRow, (row, gesture) => {
@@ -120,7 +128,7 @@ function explorer(view, groups, rowsOf = (tests) => tests) {
   }
 
   function remember(gesture, test) {
-    view.remember({ q: search.value, only: choice.value, test }, gesture);
+    view.remember({ q: search.value, only: choice.value, configuration: configuration.value, test }, gesture);
   }
 
   /** In a narrow window the details are below the list, and may start below the screen. */
@@ -131,7 +139,9 @@ function explorer(view, groups, rowsOf = (tests) => tests) {
   /** Lists the tests that match, and selects the one with the `wanted` name or else the first. */
   function update(gesture, wanted) {
     const isMatch = testMatcher(search.value);
-    const matching = ({ tests }) => (search.value ? tests.filter(isMatch) : tests);
+    const [label, query] = [configuration.value, search.value];
+    const isWanted = (test) => (!label || configurationOf(test) === label) && (!query || isMatch(test));
+    const matching = ({ tests }) => tests.filter(isWanted);
     const matches = new Map(groups.map((group) => [group.tests, matching(group)]));
     const testsOf = ({ groups }) => groups.map(({ tests }) => matches.get(tests));
     const countOf = (option) => sum(testsOf(option), (tests) => tests.length);
@@ -154,9 +164,11 @@ function explorer(view, groups, rowsOf = (tests) => tests) {
     "keydown",
     keys({ Enter: () => list.element.focus(), ArrowDown: () => list.element.focus() }),
   );
-  const tools = h("div.tools", search, choices.length > 2 && choice);
+  const tools = h("div.tools", search, choices.length > 2 && choice, configurations.length > 0 && configuration);
   view.element.append(h("div.explorer", h("div.card.flush", tools, list.element, status), pane));
   if (chosen < 0) view.note(`The link leads to “${view.state.get("only")}”, but this report has no such tests.`);
+  if (linkedConfiguration && !configuration.value)
+    view.note(`The link leads to the configuration “${linkedConfiguration}”, but this report has no such configuration.`);
   update(undefined, view.state.get("test"));
   if (view.state.has("test")) revealPane();
 }

@@ -79,6 +79,15 @@ for (const [cause, indices] of Object.values(data.causes).flat()) {
   for (const index of indices) tests[index].cause = cause;
 }
 
+/** The labels of a merged run's configurations. */
+const configurations = data.matrix?.columns.map(([label]) => label) ?? [];
+
+/** Returns the label of a test's configuration, which ends its variant. One label may be the end of another. */
+function configurationOf({ variant }) {
+  const candidates = configurations.filter((label) => `, ${variant}`.endsWith(`, ${label}`));
+  return candidates.sort((a, b) => b.length - a.length)[0];
+}
+
 /** Returns the test that an address names, if this run has it. */
 function testNamed(name) {
   if (!name) return undefined;
@@ -94,9 +103,14 @@ function testNamed(name) {
 function testMatcher(query) {
   // The console names several modes of a file as "a [sloppy, strict]".
   // Without its parentheses, "a (strict)" also finds "a (strict, linux)".
-  const words = query.toLowerCase().replace(/^(\s*\S+\/\S+) \[.*\]\s*$/, "$1").split(/[\s()]+/);
+  // The console also quotes unusual names, and ends a location with a colon.
+  const plain = query.toLowerCase().trim().replace(/^(.+\/.+) \[.*\]$/, "$1").replace(/^"(.+\/.+)"/, "$1").replace(/(?<=:\d+):$/, "");
+  const words = plain.split(/[\s()]+/);
   // A file's path differs from its test's name by the extension, and by what precedes the suite's directories.
-  const stems = words.map((word) => word.replace(/\.\w+(:\d+)*$/, ""));
+  const stemOf = (path) => path.replace(/\.\w+(:\d+)*$/, "");
+  const stems = words.map(stemOf);
+  // A path with a space is several words, of which only the first can start its directories.
+  const mayBeOnePath = stemOf(plain) !== plain && (words[0].includes("/") || !plain.includes("/"));
   return (test) => {
     const source = data.evidence[test.index]?.[0].source;
     const place = source ? `${source.file}:${source.line}` : "";
@@ -105,6 +119,7 @@ function testMatcher(query) {
       const name = (test.directory + test.file).toLowerCase();
       return `/${stem}`.endsWith(name.slice(name.indexOf("/"))) || `/${name}`.endsWith(`/${stem}`);
     };
+    if (mayBeOnePath && isFileOf(stemOf(plain))) return true;
     return words.every((word, at) => text.includes(word) || (stems[at] !== word && isFileOf(stems[at])));
   };
 }

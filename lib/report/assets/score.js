@@ -17,15 +17,25 @@ function failingFiles({ failures, texts }) {
   return all.sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** Lists the causes of these files, the largest first. Each opens to its files. */
-function causeList(files, showName) {
+/**
+ * Lists the causes of these files, the largest first. Each opens to its files.
+ *
+ * `open` is the set of the open causes, which is part of the address. `ontoggle` follows each change.
+ */
+function causeList(files, showName, { open, ontoggle }) {
   function fileItem({ name, line, subtests }) {
     const details = [line > 0 && `line\u00a0${line}`, subtests].filter(Boolean);
     return h("li", showName(name), details.length > 0 && h("span.muted", ` ${details.join(", ")}`));
   }
   function causeItem([cause, own]) {
     const title = cause ? h("code", cause) : h("em", "with rarer causes, which are left out to keep this page small");
-    const item = h("details", h("summary", h("strong.number", number(own.length)), title));
+    function onclick() {
+      if (item.open) open.delete(cause);
+      else open.add(cause);
+      ontoggle();
+    }
+    const summary = h("summary", { onclick }, h("strong.number", number(own.length)), title);
+    const item = h("details", open.has(cause) ? { open: "" } : {}, summary);
     item.addEventListener("toggle", () => item.append(...paged(h("ul"), own, 10, fileItem)), { once: true });
     return item;
   }
@@ -33,7 +43,8 @@ function causeList(files, showName) {
   const causes = [...Map.groupBy(files, (file) => file.cause)];
   const size = ([cause, own]) => (cause ? own.length : 0);
   causes.sort((a, b) => size(b) - size(a));
-  return h("div.by-cause", h("h3", `${counted(files.length, "failing file")}, by cause`), paged(h("div"), causes, 5, causeItem));
+  const first = Math.max(5, causes.findLastIndex(([cause]) => open.has(cause)) + 1);
+  return h("div.by-cause", h("h3", `${counted(files.length, "failing file")}, by cause`), paged(h("div"), causes, first, causeItem));
 }
 
 /** A bar with the score in green, failures in red and skipped files hatched. */
@@ -147,7 +158,7 @@ function setDepth(row, depth) {
 
 /** Turns a test's name on the console, or a path to its file, into its name on this page. Other queries stay as they are. */
 function withinSuite(query, topDirectories) {
-  const [, path] = query.match(/^(\S*\/\S*?)(?::\d+)*(?: [([].*[)\]])?$/) ?? [];
+  const [, path] = query.match(/^"?(.*?\/.*?)"?(?::\d+)*:?(?: [([].*[)\]])?$/) ?? [];
   const parts = path?.replace(/\.[cm]js$/, ".js").split("/") ?? [];
   const top = parts.findIndex((part) => topDirectories.has(part));
   return top < 0 ? query : parts.slice(top).join("/");
@@ -159,7 +170,8 @@ function showScore(view, score, showName) {
   const topDirectories = new Set(score.directories.map(([name]) => name));
   for (const { name } of files) topDirectories.add(name.split("/")[0]);
   const open = new Set(view.state.getAll("open"));
-  const remember = (gesture) => view.remember({ q: search.value, open: [...open] }, gesture);
+  const openCauses = { open: new Set(view.state.getAll("cause")), ontoggle: () => remember("opening") };
+  const remember = (gesture) => view.remember({ q: search.value, open: [...open], cause: [...openCauses.open] }, gesture);
   const search = searchField(view.state.get("q") ?? "", () => {
     update();
     remember("typing");
@@ -173,7 +185,7 @@ function showScore(view, score, showName) {
     fill(cards);
     for (const table of scoreTables(score)) {
       const rows = table.rows.map(scoreRow).filter((row) => matches(row.name));
-      const causesOf = (row) => causeList(files.filter((file) => table.has(row.name, file)), showName);
+      const causesOf = (row) => causeList(files.filter((file) => table.has(row.name, file)), showName, openCauses);
       // A match may be at any depth, so a search flattens the tree.
       if (query) table.isTree = false;
       const opening = { causesOf, open, ontoggle: () => remember("opening") };
@@ -181,7 +193,7 @@ function showScore(view, score, showName) {
     }
     if (!query) return;
     const found = files.filter((file) => matches(`${file.name}.js ${file.cause}`));
-    const list = found.length > 0 ? causeList(found, showName) : h("p.muted", "No failing file matches.");
+    const list = found.length > 0 ? causeList(found, showName, openCauses) : h("p.muted", "No failing file matches.");
     cards.append(h("section.card.stack", { "aria-label": "Files" }, h("h2", "Files"), list));
   }
 

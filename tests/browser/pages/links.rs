@@ -107,6 +107,7 @@ fn a_test_is_found_by_its_file_and_by_its_cause() {
         ("m.js", "mjsunit/m"),
         ("mjsunit/n [default, stress]", "mjsunit/n"),
         ("test/mjsunit/z.js:1", "mjsunit/z"),
+        ("test/mjsunit/z.js:1:", "mjsunit/z"),
     ] {
         browser.eval("document.querySelector('input').select()");
         browser.type_text(query);
@@ -176,4 +177,46 @@ fn the_back_button_restores_the_rows_and_the_position() {
     browser.wait_for("document.querySelector('main').dataset.view == 'slowest'");
     assert_shows(browser, link, &["mjsunit/t"]);
     assert_eq!(browser.eval("scrollY"), position);
+}
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn a_test_with_a_space_is_found_by_its_name_and_by_its_file() {
+    let tree = Fixture::with(&[("a b", "false"), ("a c", "false"), ("b", "false")]);
+    tree.run(&["--variants=default"]);
+    let browser = &mut Browser::start();
+    open_report(browser, &tree, "");
+    for query in [
+        "mjsunit/a b [default, stress]",
+        "test/mjsunit/a b.js",
+        "test/mjsunit/a b.js:1:",
+    ] {
+        browser.eval("document.querySelector('input').select()");
+        browser.type_text(query);
+        assert_eq!(browser.text(".status"), "1 test", "{query}");
+        assert_shows(browser, ".details h2", &["mjsunit/a b"]);
+    }
+}
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn the_back_button_keeps_the_position_in_the_list_of_failures() {
+    let tree = Fixture::new();
+    for number in 0..60 {
+        tree.test(&format!("t{number}"), "false");
+    }
+    tree.run(&["--variants=default", "--max-fail=0"]);
+    let browser = &mut Browser::start();
+    open_report(browser, &tree, "");
+    let position = "document.querySelector('.list').scrollTop";
+    browser.eval(&format!(
+        "{position} = 40 * document.querySelector('.row').offsetHeight"
+    ));
+    browser.wait_for("document.querySelector('#row-41') !== null");
+    let scrolled = browser.eval(position);
+    browser.eval("document.querySelector('#row-41').click()");
+    browser.wait_for("location.hash.includes('test=')");
+    browser.eval("history.back()");
+    wait_for_details(browser, "mjsunit/t0");
+    assert_eq!(browser.eval(position), scrolled);
 }

@@ -161,5 +161,49 @@ fn a_copied_command_has_the_settings_of_its_own_run() {
         ".details .block:last-child pre",
         &["--timeout 77", "--env SHELL"],
     );
+    assert_shows(
+        browser,
+        ".details .note.warn",
+        &["Set SHELL as the run did"],
+    );
     assert_output(&paste_command(browser, &tree), 1, &["+wrong"]);
+}
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn a_filter_lists_one_configuration_and_is_part_of_the_address() {
+    let tree = Fixture::with(&[("a", "false"), ("b", "false")]);
+    let runs = [
+        "--no-variants --label=release",
+        "--no-variants --label=release-asan",
+    ];
+    let browser = &mut open_merged_runs(&tree, &runs);
+    go_to(browser, "failures");
+    assert_eq!(browser.text(".status"), "4 tests");
+    browser.eval("document.querySelector('[aria-label=Configuration]').focus()");
+    browser.press("ArrowDown");
+    browser.wait_for("location.hash.includes('configuration=release')");
+    browser.reload();
+    assert_eq!(browser.text(".status"), "2 tests");
+    assert!(!browser.text(".explorer .list").contains("asan"));
+    assert_eq!(browser.errors(), [""; 0]);
+}
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn the_banner_names_the_configuration_that_ended_early() {
+    let tree = Fixture::new();
+    for number in 0..20 {
+        tree.test(&format!("t{number}"), "false");
+    }
+    let runs = [
+        "--no-variants --label=whole",
+        "--no-variants --label=short --max-fail=1 -j1",
+    ];
+    let browser = &mut open_merged_runs(&tree, &runs);
+    let parts = [
+        "This report is incomplete: it lacks the results of",
+        "tests on short (stopped after",
+    ];
+    assert_shows(browser, "header .note.warn", &parts);
 }

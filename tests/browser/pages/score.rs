@@ -139,3 +139,62 @@ fn a_failing_file_is_found_by_each_of_its_names() {
         assert!(found.contains("1 failing file"), "{query}: {found}");
     }
 }
+
+/// Adds a test262 file that throws a `TypeError` with this message.
+fn add_failure(tree: &Fixture, name: &str, message: &str) {
+    let source = format!("/*---\ndescription: d\n---*/\nthrow new TypeError('{message}');");
+    tree.file(&format!("test/annexB/{name}.js"), source);
+}
+
+fn search(browser: &mut Browser, query: &str) {
+    browser.eval("document.querySelector('input').select()");
+    browser.type_text(query);
+}
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn causes_and_names_are_shown_whole_and_can_be_searched() {
+    let tree = test262::checkout();
+    add_failure(&tree, "long", &format!("{}needle", "hay ".repeat(60)));
+    add_failure(
+        &tree,
+        "path",
+        "Expected /tmp/foo/ to equal a and then b/c but got d",
+    );
+    for name in ["a#b", "c?d", "e f"] {
+        add_failure(&tree, name, "odd name");
+    }
+    let browser = &mut open_page(&tree);
+    for (query, shown) in [
+        ("needle", "hay needle"),
+        (
+            "annexB/path",
+            "Expected FILE to equal a and then b/c but got d",
+        ),
+        ("annexB/a#b", "odd name"),
+        ("annexB/c?d", "odd name"),
+        ("test262/annexB/e f (strict)", "odd name"),
+        ("test/annexB/e f.js:4:", "odd name"),
+    ] {
+        search(browser, query);
+        assert_shows(browser, "[aria-label=Files]", &["1 failing file", shown]);
+    }
+}
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn the_back_button_after_a_search_keeps_the_open_rows_and_causes() {
+    let tree = test262::checkout();
+    for name in ["a", "b", "c", "d", "e"] {
+        add_failure(&tree, name, "common");
+    }
+    let browser = &mut open_page(&tree);
+    browser.click("[aria-label=Editions] button.opener");
+    browser.click("summary");
+    assert_shows(browser, "li", &["annexB/a"]);
+    search(browser, "nothing");
+    assert_shows(browser, "[aria-label=Files]", &["No failing file matches"]);
+    browser.eval("history.back()");
+    browser.wait_for("document.querySelector('details[open] li') !== null");
+    assert_shows(browser, "li", &["annexB/a"]);
+}

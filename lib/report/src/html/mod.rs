@@ -16,7 +16,7 @@ use std::time::Duration;
 use flotilla_messages::untrusted::{
     LONG, plain_message, untrusted_lines, untrusted_text, with_styles_shown,
 };
-use flotilla_messages::wording::counted;
+use flotilla_messages::wording::{counted, short_list};
 use flotilla_messages::{
     CapturedStream, CaseId, Event, EventKind, ExitCode, Outcome, ProcessOutput, Reporter, RunEnd,
     RunHeader, RunSummary, TestCaseProvider, TestName, TestReport, Verdict,
@@ -29,6 +29,7 @@ use crate::console::matrix::{MatrixCell, VerdictMatrix};
 use crate::diff::{NamedTest, RecordedResult};
 use crate::files::conformance::ConfigurationScores;
 use crate::html::timeline::{AttemptSpan, MachineTrack, TimelineCollector, TrackMark};
+use crate::record::split_label;
 use crate::results::context::ReporterContext;
 use crate::results::failed_tests::FailedTests;
 use crate::results::failure;
@@ -70,12 +71,17 @@ pub struct RunMetadata {
     pub partial_scores: BTreeMap<String, String>,
 }
 
+/// The maximum number of configurations that the warning about an incomplete run lists.
+const MAX_NAMED_LABELS: usize = 5;
+
 /// The data of a page. A run's conclusion can still change after its page was written, as when a list is updated.
 #[derive(Debug)]
 pub struct ReportPage {
     data: Value,
     /// Whether the log lacks its final line.
     is_cut: bool,
+    /// In a matrix, the labels of the configurations in which some tests have no result.
+    unfinished_labels: BTreeSet<String>,
 }
 
 impl ReportPage {
@@ -83,7 +89,7 @@ impl ReportPage {
     pub fn html(&mut self, end: &RunEnd) -> String {
         let (tone, text) = headline(end, self.is_cut);
         self.data["headline"] = json!({"tone": tone, "text": text});
-        self.data["warning"] = warning(end, self.is_cut).into();
+        self.data["warning"] = warning(end, self.is_cut, &self.unfinished_labels).into();
         document(&self.data, (!self.is_cut).then_some(end))
     }
 }
@@ -146,6 +152,18 @@ impl HtmlReporter {
             let note = about.failing_since.get(&NamedTest::new(&test.name));
             failing_since.extend(test.id.zip(note));
         }
+        let labels = &self.context.run.matrix;
+        let unfinished_labels = self
+            .tests
+            .iter()
+            .filter(|test| {
+                matches!(
+                    test.category,
+                    TestCategory::NotRun | TestCategory::InfraError
+                )
+            })
+            .filter_map(|test| Some(shown(&labels[split_label(labels, &test.name)?.0])))
+            .collect();
         let mut rows = PageRows::new(self.tests);
         let mut since = BTreeMap::new();
         for (test, text) in failing_since {
@@ -186,6 +204,7 @@ impl HtmlReporter {
         Some(ReportPage {
             data,
             is_cut: about.is_cut,
+            unfinished_labels,
         })
     }
 
@@ -405,11 +424,31 @@ fn headline(end: &RunEnd, is_cut: bool) -> (&'static str, String) {
 }
 
 /// Returns a warning if the report is missing tests.
-fn warning(end: &RunEnd, is_cut: bool) -> Option<String> {
+fn warning(end: &RunEnd, is_cut: bool, unfinished_labels: &BTreeSet<String>) -> Option<String> {
     if is_cut {
         return Some("This report shows only the recorded part of the run.".into());
     }
-    let reason = end.conclusion().incomplete_because()?;
+    let mut conclusion = end.conclusion();
+    let summary = &end.summary;
+    // A run's early end is its first gap, which the console abbreviates as `5 not run (interrupted)`.
+    if let (Some(stopped), Some(gap)) = (summary.stopped, conclusion.gaps.first_mut())
+        && summary.not_run > 0
+    {
+        let at_least = if summary.listing_complete {
+            ""
+        } else {
+            "at least "
+        };
+        let tests = counted(summary.not_run, "test");
+        let labels = (!unfinished_labels.is_empty())
+            .then(|| short_list(unfinished_labels, MAX_NAMED_LABELS));
+        let (labels, cause) = (
+            clause(" on ", labels, ""),
+            clause(": ", end.cause.as_ref(), ""),
+        );
+        *gap = format!("it lacks the results of {at_least}{tests}{labels} ({stopped}){cause}");
+    }
+    let reason = conclusion.incomplete_because()?;
     let text = format!("This report is incomplete: {}", printable_text(&reason));
     // The advice after an error may end with a command, which a full stop would break.
     if text.contains('\n') {
@@ -456,6 +495,9 @@ struct AttemptEvidence {
     /// may exit with 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     rerun: Option<String>,
+    /// The variables that the commands take from the reader's shell.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    variables: Vec<String>,
 }
 
 impl AttemptEvidence {
@@ -519,6 +561,8 @@ impl AttemptEvidence {
             stderr: stream(|output| &output.stderr),
             command: command.as_deref().map(text),
             rerun: rerun.as_deref().map(text),
+            variables: case
+                .map_or_default(|case| context.inherited_variables(case).map(shown).collect()),
         }
     }
 }

@@ -376,6 +376,9 @@ impl Merger {
                     let reason = reason.or_else(|| whole.partial_because());
                     end.partial_scores
                         .extend(reason.map(|reason| (label.clone(), reason)));
+                    for omission in &mut end.omissions {
+                        omission.reason.insert_str(0, &format!("on {label}, "));
+                    }
                 }
                 self.add_end(std::mem::take(end));
                 return Ok(None);

@@ -215,6 +215,17 @@ impl ReporterContext {
         Some(shell_words::command(origin.system(), &env, &[], &argv))
     }
 
+    /// Returns the variables of `--env NAME` in the run of a test. A record lacks their values, so the test's
+    /// commands only repeat its result in a shell that has them.
+    pub fn inherited_variables<'a>(&'a self, case: &TestCase) -> impl Iterator<Item = &'a str> {
+        let argv = self
+            .origin(case)
+            .map_or(&[][..], |(origin, _)| &origin.run.again_argv);
+        argv.array_windows()
+            .filter(|[option, value]| option == "--env" && !value.contains('='))
+            .map(|[_, name]| name.as_str())
+    }
+
     /// Returns the short command for the run's directory with these `args`, and with the test's seed and zone.
     pub fn short_command(&self, case: &TestCase, mut args: Vec<String>) -> String {
         let start = &self.run.test_command;

@@ -54,10 +54,11 @@ impl ConformanceReporter {
     pub fn new(
         console: Option<Console>,
         files: Vec<ReportFile>,
-        scorer: ScoreAccumulator,
+        mut scorer: ScoreAccumulator,
         cases: Arc<dyn TestCaseProvider>,
         context: &ReporterContext,
     ) -> Self {
+        scorer.root.clone_from(&context.run.root);
         Self {
             console,
             shown_failures: context.shown_failures.clone(),

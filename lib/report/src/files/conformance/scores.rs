@@ -113,7 +113,7 @@ pub(super) struct FailureCause {
 }
 
 impl FailureCause {
-    fn of(report: &TestReport) -> Option<Self> {
+    fn of(report: &TestReport, root: &str) -> Option<Self> {
         if let Some(subtests) = report.subtests()
             && subtests.process == Outcome::Pass
         {
@@ -124,6 +124,7 @@ impl FailureCause {
             return Some(Self::new(
                 FailureReason::from_printed(&first.summary()),
                 first.line,
+                root,
             ));
         }
         let reason = match &report.why {
@@ -136,11 +137,13 @@ impl FailureCause {
         let place = report
             .failing_line()
             .filter(|place| source == Some(&place.file));
-        Some(Self::new(reason, place.map(|place| place.line)))
+        Some(Self::new(reason, place.map(|place| place.line), root))
     }
 
-    fn new(mut reason: FailureReason, line: Option<usize>) -> Self {
-        reason.message = without_paths(&plain_message(&reason.message));
+    fn new(mut reason: FailureReason, line: Option<usize>, root: &str) -> Self {
+        // A path ends at a space, so the spaces of the project's own path must go first.
+        let message = plain_message(&reason.message).replace(root, &root.replace(' ', "_"));
+        reason.message = without_paths(&message);
         Self {
             text: reason.cause(),
             message: reason.message.lines().next().unwrap_or_default().into(),
@@ -149,22 +152,16 @@ impl FailureCause {
     }
 }
 
-/// Replaces absolute paths with `FILE`, for a text that is published. A path may contain spaces, so
-/// it extends to the last separator on its line.
+/// Replaces absolute paths with `FILE`, for a text that is published. A path ends at a space, because the
+/// words after it may be the reason for a failure.
 pub fn without_paths(text: &str) -> String {
     static PATH: LazyLock<Regex> = LazyLock::new(|| {
         constant_regex(
-            r#"(?<url>(?:http|ws)s?://[\w.:/%~@-]*)|(?-u:(?:\B|\\[nt]|-[IL])/(?:\w/)?[\w.-]{2,}/|\b[A-Z]:\\)[\w.@](?:.*[/\\])?[^\s'"»)]*"#,
+            r#"(?<url>(?:http|ws)s?://[\w.:/%~@-]*)|(?-u:(?:\B|\\[nt]|-[IL])/(?:\w/)?[\w.-]{2,}/|\b[A-Z]:\\)[\w.@][^\s'"»)]*"#,
         )
     });
     let replacement = |found: &Captures<'_>| {
-        let mut with_slashes = found[0]
-            .split(' ')
-            .filter(|word| word.contains(['/', '\\']));
-        if found.name("url").is_some()
-            || with_slashes
-                .all(|word| is_regex_literal(word.trim_start_matches(['(', '\'', '"', '«'])))
-        {
+        if found.name("url").is_some() || is_regex_literal(&found[0]) {
             found[0].to_owned()
         } else {
             "FILE".to_owned()
@@ -385,6 +382,8 @@ pub struct ScoreAccumulator {
     lookup: LabelLookup,
     /// The features that are not yet part of the standard, in sorted order.
     proposed: Vec<String>,
+    /// The project's absolute path, which no cause may show. Empty if the scores aren't published.
+    pub(super) root: String,
     scores: ConformanceScores,
 }
 
@@ -395,6 +394,7 @@ impl ScoreAccumulator {
         Self {
             lookup,
             proposed,
+            root: String::new(),
             scores: ConformanceScores::default(),
         }
     }
@@ -431,7 +431,7 @@ impl ScoreAccumulator {
             Outcome::Fail | Outcome::Crash | Outcome::Timeout => FileResult::Failed,
         };
         let mut run = ScoredRun {
-            cause: Reverse(FailureCause::of(report)),
+            cause: Reverse(FailureCause::of(report, &self.root)),
             ..ScoredRun::default()
         };
         match report.subtests() {
@@ -473,8 +473,12 @@ impl ScoreAccumulator {
             _ => name.suite == TEST262,
         };
         let labels = labels.unwrap_or_default();
-        // Split off the variant first, since its query string may contain slashes.
-        let (path, variant) = split_variant(&name.name);
+        // Split off WPT's variant first, since its query string may contain slashes. In other suites, `#` and `?`
+        // are part of a file's name.
+        let (path, variant) = match name.suite.as_str() {
+            WPT => split_variant(&name.name),
+            _ => (name.name.as_str(), ""),
+        };
         let (key, directory) = if self.scores.scoring == ScoringMethod::ByModule {
             // In Node, the same test name can occur in several suites, and as both script and
             // module, so key the file by its full name.
@@ -623,13 +627,17 @@ pub mod tests {
     }
 
     #[test]
+    fn a_cause_shows_no_part_of_a_root_with_spaces() {
+        let reason = FailureReason::from_printed("Error: no /home/ada/my secret plan/a.js in b/c");
+        let cause = FailureCause::new(reason, None, "/home/ada/my secret plan");
+        assert!(cause.message.ends_with("no FILE in b/c"), "{cause:?}");
+    }
+
+    #[test]
     fn only_absolute_paths_are_replaced() {
         for (text, expected) in [
-            (
-                "no '/home/ada b/My Big Project/a.js' here",
-                "no 'FILE' here",
-            ),
-            (r"--exclude=C:\Users\ada b\a", "--exclude=FILE"),
+            ("no '/home/ada/project/a.js' here", "no 'FILE' here"),
+            (r"--exclude=C:\Users\ada\a", "--exclude=FILE"),
             ("file:///src/a", "file://FILE"),
             (
                 "see https://a.example/b/c and/or /home/ada/a.js",
@@ -646,8 +654,11 @@ pub mod tests {
                 "SameValue(«/foo/g», «/bar/»)",
             ),
             ("in /home/guy", "in FILE"),
-            ("in /work/my project/a.js", "in FILE"),
-            ("/foo/g is not in /home/ada/a.js", "FILE"),
+            (
+                "Expected /tmp/foo/ to equal a and then b/c but got d",
+                "Expected FILE to equal a and then b/c but got d",
+            ),
+            ("/foo/g is not in /home/ada/a.js", "/foo/g is not in FILE"),
             ("aa/bb/c 1 / 2 /a/g /abc/", "aa/bb/c 1 / 2 /a/g /abc/"),
         ] {
             assert_eq!(without_paths(text), expected);

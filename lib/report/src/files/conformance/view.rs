@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use flotilla_messages::is_vague;
-use flotilla_messages::untrusted::{SHORT, untrusted_text};
+use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_suites::ScoringMethod;
 use serde_json::{Value, json};
 
@@ -82,7 +82,7 @@ fn failures(scores: &ConformanceScores, texts: &mut StringTable) -> Value {
                 Some(cause) => &cause.text,
             };
             by_cause
-                .entry(untrusted_text(cause, SHORT))
+                .entry(untrusted_text(cause, LONG))
                 .or_default()
                 .push((name, file, score));
         }
