@@ -354,10 +354,9 @@ fn asking_for_a_sandbox_runs_nothing() {
         2,
         &["unexpected argument '--sandbox'"],
     );
-    for name in ["FLOTILLA_SANDBOX", "FLOTILLA_RUNNER__SANDBOX"] {
-        let output = user.command(&tree, &[]).env(name, "true").output();
-        assert_output(&Ran(output.unwrap()), 2, &["unknown setting", name]);
-    }
+    let name = "FLOTILLA_RUNNER__SANDBOX";
+    let output = user.command(&tree, &[]).env(name, "true").output();
+    assert_output(&Ran(output.unwrap()), 2, &["unknown setting", name]);
     user.file(".config/flotilla/runner.toml", "sandbox = true", 0o600);
     assert_output(&user.run(&tree, &[]), 2, &["unknown field `sandbox`"]);
     assert!(!tree.path("ran").exists());

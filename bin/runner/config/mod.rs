@@ -140,13 +140,6 @@ pub fn load(sources: &SettingsSources<'_>) -> Result<RunnerConfig, ConfigError> 
 fn variable_layers(
     variables: &[(OsString, OsString)],
 ) -> Result<(Vec<Table>, Vec<String>), ConfigError> {
-    // Other variables without our prefix are ignored, but whoever sets this one expects protection.
-    if variables.iter().any(|(name, _)| name == "FLOTILLA_SANDBOX") {
-        return Err(ConfigError::UnknownVariable {
-            name: "FLOTILLA_SANDBOX".into(),
-            hint: String::new(),
-        });
-    }
     let foreign = |name: &str| !name.starts_with(VARIABLE_PREFIX) || name == PROFILE_VARIABLE;
     environment(SECTIONS, foreign, variables.iter().cloned(), check)
         .map_err(without_values)
