@@ -135,7 +135,7 @@ fn a_host_must_say_truly_where_the_type_of_an_error_comes_from() {
 
     let check = |host| tree.subcommand(&["host", "check", "./myjs", "--host", host]);
     assert_output(&check("silent.toml"), 0, &["lacks `error-type`"]);
-    let lookalike = "no   a thrown string is not mistaken for a TypeError";
+    let lookalike = "no   the output tells a thrown string from a TypeError";
     assert_output(
         &check("wrong.toml"),
         1,

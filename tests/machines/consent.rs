@@ -171,7 +171,7 @@ fn an_excluded_suite_stays_here_and_the_others_leave() {
     tree.file("test/t/b.sh", "");
     tree.file("test/t/suite.toml", [SUITE, "distribute = true"].concat());
     write_settings(&tree, "runner.toml", "inputs = ['!/test/t']", 0o644);
-    let stays = "the tests of t stay on this machine: `inputs` excludes test/t/b.sh";
+    let stays = "all tests in the suite t stay on this machine: `inputs` excludes test/t/b.sh";
     assert_output(&on_worker(&tree, &[]), 5, &[stays, "1 passed"]);
     assert_output(
         &tree.subcommand(&["--launch=exit 1"]),

@@ -449,7 +449,7 @@ fn test262_uses_a_discovered_peer_beside_an_own_suite_that_stays_here() {
         0,
         &[
             "on spare",
-            "the tests of own stay on this machine",
+            "all tests in the suite own stay on this machine",
             "`distribute = true`",
             "`distribute = false`",
         ],

@@ -113,9 +113,10 @@ pub fn explain(suites: &[LocalSuite], is_shown: impl Fn(&LocalSuiteReason) -> bo
     }
     let mut messages = Vec::new();
     for (reason, names) in names {
+        let noun = if names.len() == 1 { "suite" } else { "suites" };
         let names = Vec::from_iter(names).join(", ");
         messages.push(format!(
-            "the tests of {names} stay on this machine: {reason}"
+            "all tests in the {noun} {names} stay on this machine: {reason}"
         ));
     }
     messages

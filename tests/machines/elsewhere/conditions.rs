@@ -658,7 +658,7 @@ fn a_local_suite_does_not_keep_the_others_here() {
         assert_output(
             &run(&mut project.command("")),
             5,
-            &["the tests of s stay", "1 passed", "1 not run"],
+            &["all tests in the suite s stay", "1 passed", "1 not run"],
         );
         assert_output(
             &run(project.command("").arg("--local-jobs=1")),
@@ -684,7 +684,7 @@ fn what_cannot_work_on_a_worker_stays_here() {
             &[reason, "help: ", "1 not run"],
         );
         let ran = run(project.command("").arg("--local-jobs=1"));
-        assert_output(&ran, 0, &["the tests of s stay on this machine"]);
+        assert_output(&ran, 0, &["all tests in the suite s stay on this machine"]);
         assert_eq!(ran.all().matches(reason).count(), 1, "{}", ran.all());
     }
 

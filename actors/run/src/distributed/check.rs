@@ -21,6 +21,9 @@ use super::network::{AvailablePeers, PeerSearchSetup};
 use super::peer_inputs::{decide_distribution, lazy_inputs};
 use crate::machines::{ExecutorRow, MachineReport, PeerSearchContext};
 
+/// What stands in place of a machine's name in the row that explains why no peer is used.
+const NO_PEERS: &str = "(no peers)";
+
 impl ExecutorRow {
     /// Creates a row from the executor's description of itself, or from the reason why it is not
     /// used.
@@ -79,7 +82,7 @@ async fn check_network(
         }
     }
     if let Some(why) = network.why_no_peers() {
-        rows.push(ExecutorRow::new("other machines", "", Err(why)));
+        rows.push(ExecutorRow::new(NO_PEERS, "", Err(why)));
     } else if let Some(why) = &network.why_no_daemons
         && !why.is_expected
     {
@@ -95,7 +98,7 @@ async fn check_network(
         let note = error.to_string();
         if network.peers.is_ok() && network.is_wanted {
             // A run could not use any of the machines that have just answered.
-            let row = ExecutorRow::new("other machines", "", Err(note));
+            let row = ExecutorRow::new(NO_PEERS, "", Err(note));
             report.rows.push(row);
             report.has_unusable = true;
         } else if report.rows.iter().all(|row| row.details != note) {

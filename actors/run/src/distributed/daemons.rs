@@ -167,7 +167,11 @@ impl DaemonSearch {
         let others_join =
             self.absence.is_some() || can_start_alone && peers.iter().any(PeerView::is_trusted);
         if targets.is_empty() && !others_join {
-            return Err(PeersError::NoneUsable(unusable));
+            return Err(if unusable.is_empty() {
+                PeersError::NoneOnline
+            } else {
+                PeersError::NoneUsable(unusable)
+            });
         }
         // Peers that are simply switched off are not worth a message, unless the user asked for
         // peers.

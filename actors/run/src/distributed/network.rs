@@ -400,7 +400,7 @@ impl AvailablePeers {
             Some(reason) if !found.targets.is_empty() => found = without_daemons(reason.into())?,
             // No peer is lost now, but none may join later either.
             Some(_) if found.others_join => {
-                found = without_daemons(PeersError::NoneUsable(Vec::new()).into())?;
+                found = without_daemons(PeersError::NoneOnline.into())?;
             }
             _ => {}
         }

@@ -50,9 +50,12 @@ impl NoPeers {
                     PeerRequirement::Optional | PeerRequirement::Configured
                 )
             }
-            Failed(PeersError::NoHome | PeersError::NoneUsable(_) | PeersError::NotRunning(_)) => {
-                !requirement.is_relied_on()
-            }
+            Failed(
+                PeersError::NoHome
+                | PeersError::NoneOnline
+                | PeersError::NoneUsable(_)
+                | PeersError::NotRunning(_),
+            ) => !requirement.is_relied_on(),
             Declined(_) | Failed(_) => false,
         };
         Self {
@@ -88,6 +91,10 @@ pub enum PeersError {
     DaemonTimeout(Endpoint, Duration),
     #[error(transparent)]
     Ask(#[from] DaemonRequestError),
+    #[error(
+        "no usable peers: no paired machine is online; pair one with `peerd pair`, and check it with `runner peers`"
+    )]
+    NoneOnline,
     #[error("no usable peers{}", list_obstacles(.0))]
     NoneUsable(Vec<UnusablePeer>),
     #[error("the limit of {limit} open files (ulimit -n) is too low for {peers} peers")]

@@ -118,12 +118,12 @@ pub const SYNTAX_ERROR: HostCheck = passes(
     "var = ; // no RangeError: here",
 );
 const THROWN_STRING: HostCheck = fails(
-    "a thrown string is not mistaken for a TypeError",
+    "the output tells a thrown string from a TypeError",
     ENGINE_ERROR.matter,
     "throw 'TypeError: no error';",
 );
 const RENAMED_ERROR: HostCheck = fails(
-    "a renamed error is not mistaken for a TypeError",
+    "the output tells a renamed error from a TypeError",
     ENGINE_ERROR.matter,
     "var error = new RangeError('other');\nerror.name = 'TypeError';\nthrow error;",
 );
@@ -202,7 +202,7 @@ pub const ALL: &[HostCheck] = &[
     ENGINE_ERROR,
     SYNTAX_ERROR,
     fails(
-        "a thrown SyntaxError is not mistaken for a parse error",
+        "the output tells a thrown SyntaxError from a parse error",
         PARSE,
         "throw new SyntaxError('late');",
     ),
