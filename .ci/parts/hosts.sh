@@ -41,7 +41,8 @@ declare -A shells=(
   [deno]=$(from_npm deno deno || true)
   [jsc]=$(from_debian jsc '^libjavascriptcoregtk-bin$' jsc || command -v jsc || true)
   [node]=$(command -v node || true)
-  [qjs]=$(from_debian qjs '^quickjs$' qjs || command -v qjs || true)
+  [qjs]=${FLOTILLA_QJS:-}
+  [qjs-2025-04]=$(from_debian qjs '^quickjs$' qjs || true)
   [rhino]=$(command -v rhino || true)
   [sm]=$(from_debian sm '^libmozjs-[0-9]+-dev$' 'js[0-9]+' || true)
 )
@@ -59,8 +60,9 @@ for file in conf/hosts/*.toml; do
   echo "== $host"
   (cd "$test262" && "$RUNNER" host check --host "$host" "$shell") >"$dir/$host.log" || failed+=("$host")
   cat "$dir/$host.log"
-  # A host may skip what it can't run, but it must never fail a correct test.
-  if grep '^no ' "$dir/$host.log" | grep -v '(such tests are skipped)$'; then
+  # A host may skip what it can't run, but it must never fail a correct test. Rhino 1.7 has the bug that the check of
+  # strict mode finds also without the host, so those failures are its own results.
+  if grep '^no ' "$dir/$host.log" | sed "s/^/$host: /" | grep -v -e '(such tests are skipped)$' -e '^rhino: no *strict mode$'; then
     failed+=("$host")
   fi
   if grep -q -e --warm "$dir/$host.log"; then

@@ -568,7 +568,7 @@ impl ListError {
 pub enum HostError {
     /// The host with this name cannot run tests warm.
     #[error(
-        "cannot use --warm: the host {0} has no [warm] section\nhelp: choose another with --host; bun, d8, deno, node, quickjs-warm, rhino and sm have one, and the built-in shell needs none"
+        "cannot use --warm: the host {0} has no [warm] section\nhelp: choose another with --host; bun, d8, deno, jsc, node, quickjs-warm, rhino and sm have one, and the built-in shell needs none"
     )]
     NoWarmSupport(String),
     /// Probing the shell did not produce a host.

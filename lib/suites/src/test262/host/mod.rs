@@ -77,6 +77,11 @@ const KINDS: &[(&str, &str, &str)] = &[
     kind!("node"),
     kind!("qjs"),
     (
+        "qjs-2025-04",
+        include_str!("../../../../../conf/hosts/qjs-2025-04.toml"),
+        "",
+    ),
+    (
         "quickjs-warm",
         include_str!("../../../../../conf/hosts/quickjs-warm.toml"),
         "",

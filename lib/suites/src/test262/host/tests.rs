@@ -292,6 +292,7 @@ fn shells_without_intl_skip_its_tests() {
                 "engine262",
                 "hermes",
                 "qjs",
+                "qjs-2025-04",
                 "quickjs-warm",
                 "rhino",
                 "run-test262"
