@@ -196,7 +196,7 @@ fn verdicts(finished: &[Value]) -> BTreeMap<String, &Value> {
 }
 
 /// Returns a shell command that waits until the peer has passed a test of each suite. It fails if that
-/// doesn't happen within a minute.
+/// doesn't happen within 50 seconds.
 fn wait_for_peer(suites: &[&str]) -> String {
     let has_passed = |suite| format!(r#"grep test_finished.*{suite} "$EVENTS" | grep -q spare"#);
     let condition = Vec::from_iter(suites.iter().map(has_passed)).join(" && ");

@@ -274,8 +274,8 @@ impl SessionTask {
         self.claim_permits(client).await
     }
 
-    /// Waits for the daemon to answer. Returns `None` if the run ends first, or if the daemon
-    /// is one that this run cannot talk to.
+    /// Waits for the daemon to answer. Returns `None` if the run ends first, or if the run uses peers and
+    /// its daemon was replaced by one that it cannot talk to. Any other run keeps trying.
     async fn reconnect(&mut self) -> Option<DaemonClient> {
         let lost = Instant::now();
         let mut is_reported = false;
