@@ -24,8 +24,8 @@ pub enum CrossCheckFinding {
     /// The run stopped, or a machine was lost. The original result is reported, but must not be
     /// written to expectations.
     Unconfirmed,
-    /// This machine had no room for the check, and its latest checks had reproduced the same cause. The
-    /// original result counts, but must not be written to expectations.
+    /// The check was skipped, because this machine was behind on checks and had just reproduced the same failure
+    /// cause in other tests. The original result counts, but must not be written to expectations.
     NotChecked,
     /// The test's files changed between the attempts, so the results cannot be compared.
     InputsChanged,

@@ -1,4 +1,4 @@
-//! What a failure may depend on, apart from its configuration.
+//! The conditions besides the configuration that are needed to reproduce a failure.
 
 use crate::TestReport;
 

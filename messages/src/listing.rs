@@ -52,7 +52,7 @@ pub trait TestCaseProvider: Send + Sync {
         0
     }
 
-    /// How many of those tests the user's host file has skipped, if any.
+    /// Returns how many of the skipped tests were skipped because of the user's host file, if any.
     fn host_file_skips(&self) -> Option<HostFileSkips> {
         None
     }

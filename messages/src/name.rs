@@ -70,9 +70,11 @@ impl TestName {
         self.variation_parts().collect::<Vec<_>>().join(", ")
     }
 
-    /// Whether the text in the parentheses of an argument selects this test. Beside the printed
-    /// [variation](Self::variation), that can be `MODE`, `VARIANT` or `VARIANT, MODE` as in a list of known
-    /// failures, where `*` is any variant. One of the run's `variants` is never read as a mode.
+    /// Whether `wanted`, the parenthesized part of a test name on the command line, selects this test.
+    ///
+    /// `wanted` can be the printed [variation](Self::variation), or `MODE`, `VARIANT` or
+    /// `VARIANT, MODE` as in a list of known failures, where `*` matches any variant. A single word is
+    /// read as a variant if it is one of the run's `variants`, and as a mode otherwise.
     pub fn has_variation(&self, wanted: &str, variants: &[impl AsRef<str>]) -> bool {
         let (variant, mode) = match wanted.split_once(',') {
             Some((variant, mode)) => (variant.trim(), mode.trim()),

@@ -125,10 +125,10 @@ impl FailureReason {
         })
     }
 
-    /// Returns the [cause](Self::cause) without the punctuation around what was removed.
+    /// Like [`Self::cause`], but drops the punctuation around each replaced path or number.
     ///
-    /// This [names harness errors](crate::SubtestResult::harness_error) in users' lists of known
-    /// failures, so a change to the rules of either function can fail their runs.
+    /// Users' lists of known failures [identify harness errors](crate::SubtestResult::harness_error) by this
+    /// string, so changing how it is computed, including the code shared with [`Self::cause`], can fail their runs.
     pub(crate) fn listed_cause(&self) -> String {
         without_paths_and_numbers(&self.without_values(), |_, placeholder| placeholder.into())
     }
@@ -407,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn the_names_in_stored_lists_have_no_punctuation() {
+    fn listed_cause_drops_the_punctuation_around_placeholders() {
         let reason = FailureReason::from("a.js:3: parse error (line 3) in https://a.example/b.js");
         assert_eq!(reason.listed_cause(), "FILE parse error (line N in FILE");
     }

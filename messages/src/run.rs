@@ -379,7 +379,7 @@ impl RunEnd {
         RunConclusion::new(&summary, self.cause.as_deref(), &self.omissions)
     }
 
-    /// Returns why a conformance score lacks selected tests, if it does.
+    /// Returns why the conformance score doesn't cover all selected tests, or `None` if it does.
     pub fn why_score_is_partial(&self) -> Option<String> {
         RunConclusion::why_score_is_partial(
             &self.summary,
@@ -563,8 +563,8 @@ pub struct RunOmission {
     pub reason: String,
     /// The minimum exit code of a run with this omission.
     pub exit_code: ExitCode,
-    /// Whether the conformance score is still that of all tests, because it counts what is missing as
-    /// failed, or is about another suite.
+    /// Whether the conformance score is complete despite this omission. It is if the score counts the
+    /// omitted tests as failed, or if the omission doesn't concern the scored suite.
     pub keeps_score_whole: bool,
 }
 
@@ -578,7 +578,7 @@ impl RunOmission {
         }
     }
 
-    /// Marks this as an omission that [keeps the score whole](Self::keeps_score_whole).
+    /// Marks this as an omission that [leaves the conformance score complete](Self::keeps_score_whole).
     #[must_use]
     pub fn with_whole_score(self) -> Self {
         Self {
@@ -607,7 +607,8 @@ pub struct RunConclusion {
 }
 
 impl RunConclusion {
-    /// Returns why a run with this end has a partial score.
+    /// Returns why the conformance score doesn't cover all selected tests, given how the run ended, or
+    /// `None` if it does.
     pub fn why_score_is_partial(
         summary: &RunSummary,
         cause: Option<&str>,

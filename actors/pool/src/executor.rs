@@ -39,7 +39,7 @@ pub struct Lease {
     pub uses_extra_slot: bool,
     /// See [`TestCase::retires_engines`].
     pub retires_engines: bool,
-    /// Whether a peer's proxy may answer with [`LeaseResult::LocalOnly`].
+    /// Whether a peer's proxy may decline to send the test, and answer with [`LeaseResult::LocalOnly`].
     pub may_stay_local: bool,
 }
 
@@ -232,7 +232,8 @@ pub enum LeaseResult {
         /// The reason, for display.
         reason: String,
     },
-    /// No verdict: the test was not sent to the peer, because only a result from the client would count.
+    /// No verdict: the test was not sent to the peer, because the client would have to run it again
+    /// locally whatever the peer's result.
     LocalOnly,
 }
 

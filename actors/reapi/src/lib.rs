@@ -18,15 +18,14 @@
 //!
 //! # Errors and queues
 //!
-//! Transient errors, including a proxy's error pages, are retried for about five seconds. After
-//! that, the server counts as a lost peer, and `runner` reconnects. If the server asks for a delay
-//! (`RetryInfo`), `runner` waits that long, for up to a minute per request, and otherwise goes on
-//! without the server. An action that the service loses is executed up to three times, but not once
-//! it has a result or has reached its timeout. Authentication and argument errors are final.
+//! Transient errors, including an HTTP proxy's error pages, are retried for about five seconds. After that, the
+//! server is treated as a lost peer, and `runner` reconnects. If the server requests a delay (`RetryInfo`),
+//! `runner` waits that long. If the requested delays for one request exceed a minute in total, `runner` continues
+//! without the server. If the server loses an action, the action is executed up to three times in all, unless it
+//! already has a result or has timed out. Authentication and argument errors are not retried.
 //!
-//! While the server reports that actions are queued, `runner` waits for up to 30 × `peer-timeout`,
-//! which is an hour. Idle slots on this machine take such tests over within ten seconds, except for
-//! the repeats of a cross-check.
+//! While the server reports that actions are queued, `runner` waits for up to 30 × `peer-timeout`, an hour by
+//! default. Idle local slots take over queued tests within ten seconds, except for the repeats of a cross-check.
 
 mod action;
 mod attempt;

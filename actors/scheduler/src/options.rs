@@ -62,8 +62,8 @@ pub enum CrossCheckPolicy {
     /// Unexpected results, self-skips, and passes that any error would have given.
     #[default]
     On,
-    /// Like `On`, but every failure is checked, and no retry is left to a peer, because only this machine has
-    /// the baseline, or because the results are written to a list.
+    /// Like `On`, but no check is skipped, and retries run on this machine. Used when there is a
+    /// baseline, which only this machine has, or when the results are written to an expectations file.
     Local,
     /// Only confinement errors and self-skips. A run that looks for rare failures must count every
     /// other one.

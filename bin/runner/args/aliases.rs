@@ -1,4 +1,4 @@
-//! Replaces the options that are other spellings of settings.
+//! Translates alias options, such as `--no-variants`, into the settings that they stand for.
 
 use flotilla_plan::request::TestOrder;
 use flotilla_report::ProgressStyle;

@@ -86,7 +86,8 @@ pub enum CommandError {
          help: for other tests, see 'runner help suites'"
     )]
     NothingFound,
-    /// `init` found programs that may be the engine, but cannot choose one. These commands each choose one.
+    /// `init` found programs that may be the engine, but cannot choose one. Contains a suggested
+    /// command for each candidate.
     #[error(
         "cannot tell which program is the engine, so nothing was written\nhelp: choose it with --shell:\n    {}\n\
          help: if it doesn't run JavaScript, see 'runner help suites'",
@@ -98,7 +99,7 @@ pub enum CommandError {
         "found no test262, WPT or suite.toml here, and the engine does not run JavaScript files\nhelp: to describe your own tests, see 'runner help suites'\nhelp: if the engine needs arguments, pass them with --extra-flags"
     )]
     NoSuites(#[source] Box<PlanError>),
-    /// `runs replay --against` has no output to show the comparison in.
+    /// `runs replay --against` was given without a report that could show the comparison.
     #[error("--against needs --html, --open or --markdown, or a job summary on GitHub")]
     UnusedAgainst,
     /// `runs replay --write-expectations` cannot choose a list.

@@ -114,7 +114,7 @@ pub fn main(
         .shell
         .filter(|shell| shell != BUILTIN)
         .map(PathBuf::from);
-    // CTest knows how to run a project's tests, whereas a folder of files only allows a guess.
+    // Prefer CTest to guessing an engine and a test folder, because CTest knows how to run the project's tests.
     if project.ctest_build.is_some()
         && !project.has_known_tests()
         && project.shells.is_empty()
@@ -139,7 +139,8 @@ pub fn main(
         Some(shell) => project.set_and_probe_engine(shell, &root, environment)?,
         None => project.find_and_probe_engine(environment)?,
     };
-    // Without an engine in the file, the built-in shell would be tested instead, and always pass.
+    // Make the user choose an engine. If `runner.toml` specified none, the tests would run on the
+    // built-in shell, and always pass.
     if project.shells.is_empty()
         && !project.guesses.is_empty()
         && (project.needs_host() || folder.is_some() || may_custom_suites_use_engine(&root))
@@ -272,10 +273,10 @@ struct Project {
     wpt: Option<PathBuf>,
     /// The programs that may be the engine and are safe to run, the likeliest first.
     shells: Vec<PathBuf>,
-    /// The other programs whose names suggest an engine. They may do anything, or have failed the probe, so
-    /// they are only listed.
+    /// Other programs whose names suggest an engine. They are only suggested to the user, because they
+    /// may be unsafe to run, or have failed the probe.
     guesses: Vec<PathBuf>,
-    /// The remaining programs that are no scripts.
+    /// All other executables, except for scripts.
     binaries: Vec<PathBuf>,
     command: EngineCommand,
     gtest: Vec<PathBuf>,
@@ -305,7 +306,8 @@ impl Project {
             let name = entry.file_name().to_string_lossy();
             let is_ignored =
                 name.starts_with('.') || matches!(&*name, "node_modules" | "CMakeFiles" | "deps");
-            // The walk follows no link, but a link may be the checkout itself.
+            // The walk doesn't follow symlinks, but collect them anyway, because one may point to a
+            // test suite's checkout.
             if !entry.file_type().is_dir() {
                 paths.push(entry.into_path());
             } else if is_ignored {
@@ -319,7 +321,7 @@ impl Project {
                 paths.push(entry.into_path());
             }
         }
-        // A link to a directory comes last, since it may only be another name of a checkout in the project.
+        // Sort symlinks to directories last, so that a checkout in the project is preferred to a link to it.
         paths.sort_by_cached_key(|path| {
             let is_linked_dir = path.is_symlink() && path.is_dir();
             (is_linked_dir, path.iter().count(), path.clone())
@@ -335,7 +337,7 @@ impl Project {
         {
             project.add(root, path);
         }
-        // A submodule has its pin already.
+        // Git already pins a submodule's commit, so `test262-commit` is not needed.
         if test262_submodule(&ReadRoot::new(root)).is_some() {
             project.test262_commit = None;
         }
@@ -347,7 +349,7 @@ impl Project {
             (is_debug(shell), preference)
         };
         project.shells.sort_by_key(rank);
-        // Whoever has test262 has an engine, whatever its name.
+        // A project with test262 must have an engine, so suggest its binaries even if none is named like an engine.
         if project.test262.is_some() && !project.may_have_engine() {
             project.guesses = project.binaries.iter().take(MAX_GUESSES).cloned().collect();
         }
@@ -701,7 +703,8 @@ fn jsc_expectations(checkout: &Path) -> Option<PathBuf> {
     paths.find(|path| path.is_file())
 }
 
-/// Returns the commit of test262 in Boa's list. If the file is invalid, the run reports that.
+/// Returns the test262 commit that Boa's configuration file pins. Errors are ignored, because a test
+/// run reports an invalid file.
 fn boa_commit(list: &Path) -> Option<CommitHash> {
     let bytes = ReadRoot::default().read_decoded(list).ok()?;
     let mut keys: toml::Table = toml::from_slice(&bytes).ok()?;

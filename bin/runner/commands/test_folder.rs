@@ -83,7 +83,8 @@ impl TestFolder {
             } else {
                 ("*", "")
             };
-        // Without a judge, wrong output would pass.
+        // If tests have expected-output files, suggest `judge.expected`. Without it, a test with wrong
+        // output would pass.
         let has_output = |end: &&str| {
             self.files
                 .iter()

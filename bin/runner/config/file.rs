@@ -104,8 +104,10 @@ impl ConfigFile {
     }
 }
 
-/// Returns the exclusions among the `inputs` of the file at `path`, without checking its other settings. They can
-/// only withhold files, so the file's owner doesn't matter. Returns `None` if the file is too damaged to tell.
+/// Returns the exclusions in the `inputs` setting of the file at `path`, without validating its other settings.
+///
+/// The file's owner is not checked, because exclusions can only prevent files from being sent. Returns
+/// `None` if the file is too malformed to read them.
 pub fn read_exclusions(path: &Path) -> Option<Vec<String>> {
     #[derive(Deserialize)]
     struct Inputs {
@@ -275,8 +277,8 @@ impl ProjectFilePermissions<'_> {
         Ok(())
     }
 
-    /// Whether a value of `inputs` has only exclusions and paths in the project, which a `suite.toml`
-    /// could name too.
+    /// Whether an `inputs` value contains only exclusions and paths inside the project. Such a value
+    /// needs no extra trust, because a `suite.toml` could list the same paths.
     fn stays_in_project(self, inputs: &Value) -> bool {
         let inputs = Vec::<String>::deserialize(inputs.clone());
         inputs.is_ok_and(|inputs| {

@@ -47,7 +47,7 @@ impl<'de> Visitor<'de> for ValidatedTable {
                     }
                     self.has_profiles = !profiles.is_empty();
                 }
-                // Reading the tables directly keeps the locations of their keys.
+                // Deserialize these tables directly, so that errors point to the location of the offending key.
                 "launch" => {
                     map.next_value::<LaunchTable>()?;
                 }

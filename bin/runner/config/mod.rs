@@ -66,11 +66,11 @@ pub struct RunnerConfig {
     pub origins: Origins,
     /// One warning per ignored environment variable.
     pub warnings: Vec<String>,
-    /// Whether `--no-config` could not keep the exclusions of the project's file.
+    /// Whether `--no-config` was given, and the `inputs` exclusions in the project's `runner.toml` were unreadable.
     pub has_unreadable_exclusions: bool,
 }
 
-/// The keys that one source sets.
+/// The settings from one source, such as a file or the command line.
 type Layer = SourcedValue<Table>;
 
 /// The settings as the section `runner`.
@@ -91,7 +91,8 @@ pub fn load(sources: &SettingsSources<'_>) -> Result<RunnerConfig, ConfigError> 
     text("root", sources.root.into())?;
     let mut layers = file_layers(sources)?;
     let mut has_unreadable_exclusions = false;
-    // A `suite.toml` may still consent to sending the project, so its secrets must stay excluded.
+    // Apply the project's `inputs` exclusions even with `--no-config`. A `suite.toml` may still allow
+    // sending the project to peers, and the excluded files may contain secrets.
     if sources.args.tree.no_config {
         match read_exclusions(&sources.root.join(SETTINGS_FILE)) {
             Some(exclusions) if exclusions.is_empty() => {}
@@ -102,7 +103,8 @@ pub fn load(sources: &SettingsSources<'_>) -> Result<RunnerConfig, ConfigError> 
             None => has_unreadable_exclusions = true,
         }
     }
-    // The variables are one layer, so that none of them clears another.
+    // Merge all environment variables into one layer. As separate layers, one variable could clear
+    // another under the rules for overriding settings.
     let Sections {
         runner: mut variables,
     } = merge_layers(&[], variables)?;
@@ -556,7 +558,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_takes_what_its_option_takes() {
+    fn a_key_accepts_the_same_values_as_its_option() {
         for (key, text) in [
             ("jobs", "auto"),
             ("jobs", "3"),
@@ -584,7 +586,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_value_gets_its_options_message_and_its_line() {
+    fn an_invalid_value_is_reported_with_the_options_message_and_the_line_number() {
         for (line, message) in [
             ("jobs = 'many'", "expected a number, a percentage, or auto"),
             ("jobs = -1", "expected a number, a percentage, or auto"),

@@ -17,7 +17,8 @@ use super::values::option_for;
 use crate::options::ConfigError;
 use crate::runner::args::settings::Settings;
 
-/// Creates a layer of the command line or the environment, whose paths it makes absolute.
+/// Creates a settings layer from the command line or the environment, and resolves its paths against
+/// the current directory.
 pub fn from_cwd(mut layer: Table, origin: Origin) -> Result<SourcedValue<Table>, ConfigError> {
     expand_home(&mut layer)?;
     let here = Path::new(".");
@@ -42,7 +43,8 @@ pub fn from_cwd(mut layer: Table, origin: Origin) -> Result<SourcedValue<Table>,
     })
 }
 
-/// Expands a leading `~` in the paths of a layer. No shell does that in a file, or in `--option=~/path`.
+/// Expands a leading `~` in the paths of a layer. The shell doesn't expand it in settings files or in
+/// `--option=~/path`.
 pub fn expand_home(layer: &mut Table) -> Result<(), ConfigError> {
     for option in all(Settings::OPTIONS) {
         let key = option.key();
@@ -73,7 +75,8 @@ fn strings(value: Option<&mut Value>) -> Vec<&mut String> {
     }
 }
 
-/// Finds the programs and directories that the merged settings name.
+/// Resolves the paths of the test262 and WPT checkouts, the temporary directory, the shell and the host
+/// file in the merged settings.
 pub fn resolve_programs_and_checkouts(
     mut settings: Settings,
     origins: &Origins,
@@ -124,7 +127,8 @@ fn is_host_file(host: &str, dir: &Path) -> bool {
     !HostConfig::is_kind(host) && !NodeRuntime::is_kind(host) && dir.join(host).is_file()
 }
 
-/// Whether a `shell` value is a bare name (`--shell qjs`) that no file in `dir` has.
+/// Whether a `shell` value must be looked up in `PATH`: it is a bare name (`--shell qjs`), and `dir`
+/// contains no such file.
 fn is_looked_up_in_path(name: &str, dir: &Path) -> bool {
     let file = flotilla_os::files::program_file(&dir.join(name));
     name != BUILTIN && !name.contains(std::path::is_separator) && !file.is_file()
@@ -135,7 +139,7 @@ pub fn absolute(path: PathBuf) -> PathBuf {
     std::path::absolute(&path).unwrap_or(path)
 }
 
-/// Returns the value of an option as text.
+/// Converts the path given for `option` to a string. Fails if the path is not valid UTF-8.
 pub fn text(option: &str, path: PathBuf) -> Result<String, ConfigError> {
     path.into_os_string()
         .into_string()

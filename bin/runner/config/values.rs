@@ -1,4 +1,5 @@
-//! Lets a key take what its option takes, such as `jobs = "auto"`, or a single string for a list.
+//! Lets settings keys accept the same values as their command-line options, such as `jobs = "auto"`, or
+//! a single string for a list.
 
 use clap::{Arg, CommandFactory, FromArgMatches};
 use serde::Deserialize;
@@ -25,7 +26,7 @@ pub fn normalize_all(layer: &mut Table) -> Result<(), String> {
 /// Converts a key's value to the form that [`Settings`] reads.
 ///
 /// # Errors
-/// Returns why the value is invalid, in the option's words if possible.
+/// Returns why the value is invalid, using the command-line option's error message if possible.
 pub fn normalize(key: &str, value: &mut Value) -> Result<(), String> {
     if value.is_str() && read(key, &Value::Array(Vec::new())).is_ok() {
         *value = Value::Array(vec![value.clone()]);
@@ -36,7 +37,8 @@ pub fn normalize(key: &str, value: &mut Value) -> Result<(), String> {
     };
     match (option_for(key), &*value) {
         (Some(_), Value::String(text)) => *value = parse(key, text)?,
-        // A number is no text: `label = 1.10` would lose its last digit.
+        // Always reject the number, but prefer the option's error message. Converting it to a string
+        // would be lossy: `label = 1.10` would become "1.1".
         (Some(_), Value::Integer(_) | Value::Float(_)) => {
             parse(key, &value.to_string())?;
             return Err(error);
@@ -58,7 +60,7 @@ fn parse(key: &str, text: &str) -> Result<Value, String> {
         .try_get_matches_from(words)
         .and_then(|matches| Args::from_arg_matches(&matches))
         .map_err(|error| {
-            // The usage follows the first paragraph.
+            // Keep only the first paragraph of clap's error, which omits the usage text.
             let message = error.to_string();
             let lines = message.lines().take_while(|line| !line.is_empty());
             Vec::from_iter(lines.map(str::trim))

@@ -31,7 +31,7 @@ pub struct ResolveInputs<'a> {
     /// The merged settings. `args` only contains those from the command line.
     pub settings: &'a Settings,
     pub origins: &'a Origins,
-    /// Whether `--no-config` could not keep the exclusions of the project's file.
+    /// Whether `--no-config` was given, and the `inputs` exclusions in the project's `runner.toml` were unreadable.
     pub has_unreadable_exclusions: bool,
     pub located: &'a LocatedCheckout,
     pub mode: &'a CommandMode,
@@ -341,7 +341,7 @@ impl ResolveInputs<'_> {
         if self.runs_tests_again() && machines.remote.url.is_some() {
             machines.executors.remote_cache = machines.remote.cache;
         }
-        // Only this machine can stream output, whatever else is configured or typed.
+        // Only local tests can stream their output, so `--no-capture` overrides all settings that enable peers.
         if self.settings.console.no_capture {
             machines.local_jobs = None;
             machines.no_network = true;

@@ -107,13 +107,14 @@ pub fn resolve_and_fetch(
     Ok(request)
 }
 
-/// Makes a command that is about earlier runs use the builds of the latest one, if it would otherwise have several
-/// to choose from. Also returns a note that says so.
+/// Sets `--outdir` to the latest run's builds, for a command that refers to earlier runs and has
+/// several builds to choose from. Also returns a note that tells the user.
 fn with_latest_builds(mut request: RunRequest, mode: &CommandMode) -> (RunRequest, Option<String>) {
     let origin = match mode {
-        // A typed option would restrict the inquiry to today's configuration.
+        // Don't treat `--outdir` as a command-line option, which would restrict the query to the
+        // current configuration.
         CommandMode::Inquiry => Origin::Environment,
-        // The commands that the rerun prints need the option too.
+        // Treat `--outdir` as a command-line option, so that the commands that the rerun prints include it.
         _ if request.selection.rerun_failed.is_some() => Origin::CommandLine,
         _ => return (request, None),
     };

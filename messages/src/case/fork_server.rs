@@ -12,7 +12,7 @@ use crate::warm::PersistentProcessError;
 use crate::{CommandArg, TestCase};
 
 const FILTER_OPTION: &str = "--gtest_filter=";
-/// The length in bytes that no valid first line of a response reaches.
+/// An exclusive upper bound on the length in bytes of a response's first line.
 pub const MAX_HEADER: usize = 64;
 
 /// How a test runs in a fork server.
@@ -25,8 +25,8 @@ pub struct ForkRequest<'a> {
 }
 
 impl<'a> ForkRequest<'a> {
-    /// Splits a test's command. Returns `None` if the test needs a process of its own, by the rules in
-    /// V8's `command.py`.
+    /// Splits a test's command into the server's arguments and the filter. Returns `None` if the test
+    /// needs its own process, according to the rules in V8's `command.py`.
     pub fn of(case: &'a TestCase) -> Option<Self> {
         if !case.has_fork_server || !case.prefix.is_empty() {
             return None;
@@ -57,9 +57,9 @@ impl<'a> ForkRequest<'a> {
 pub struct ForkResponse {
     /// The fork's exit code, or the negated number of the signal that killed it.
     pub code: i32,
-    /// Where the fork's standard output is in the response.
+    /// The byte range of the fork's standard output in the response.
     pub stdout: Range<usize>,
-    /// Where its standard error is.
+    /// The byte range of the fork's standard error in the response.
     pub stderr: Range<usize>,
 }
 
@@ -67,8 +67,8 @@ impl ForkResponse {
     /// Parses what a server has printed since a request. Returns `None` if more is to come.
     ///
     /// # Errors
-    /// [`PersistentProcessError::WrongResponse`] if this is not the start of exactly one response, or
-    /// if the response announces more than `max_output` bytes.
+    /// [`PersistentProcessError::WrongResponse`] if `printed` is neither a single response nor a prefix
+    /// of one, or if the response announces more than `max_output` bytes.
     pub fn parse(
         printed: &[u8],
         max_output: usize,
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_rejected_before_its_output_arrives() {
+    fn an_invalid_response_is_rejected_without_waiting_for_more_output() {
         let long_line = format!("RES {}", "0".repeat(MAX_HEADER));
         for printed in [
             "[=====",

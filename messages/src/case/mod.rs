@@ -692,8 +692,8 @@ pub struct ProcessSetup {
 }
 
 impl ProcessSetup {
-    /// The top of the file system. Every machine has it, so it is the only [working directory](Self::dir)
-    /// outside the project that a peer accepts.
+    /// The file system's root directory. It exists on every machine, so it is the only [working
+    /// directory](Self::dir) outside the project that a peer accepts.
     pub const TOP_DIR: &str = "/";
 
     /// Whether the test's command, pasted into a shell, would lack something that the test needs.
@@ -726,8 +726,8 @@ pub enum ExecutorValue {
     SlotNumber,
     /// An empty directory outside the tree, which no other running test uses.
     Directory,
-    /// Another such directory, for temporary files. It is the only value that a client may ask for in
-    /// `TMPDIR`.
+    /// Like [`Self::Directory`], but a separate directory for temporary files. Peers reject a test that
+    /// sets `TMPDIR` to anything else.
     TempDir,
 }
 

@@ -5,12 +5,12 @@
 //! the answer `Flotilla:Done:NUMBER:CODE` to stdout. CODE is the exit code that the test would have
 //! produced in a separate process. See `docs/reference/warm-engines.md` for the specification.
 //!
-//! A warm timeout only counts if the cold run is at least four times as fast, because otherwise the
-//! test may just be slow.
+//! A timeout in a warm engine is only treated as a hang if the test runs at least four times as fast in
+//! a new process. Otherwise the test may just be slow.
 //!
-//! The last engines shut down after the last test, so their exit isn't checked if the run stops
-//! early. A peer that drains shuts its engines down first. If a peer is lost instead, `runner`
-//! reports that its engines weren't checked.
+//! The remaining engines are shut down after the last test, and their exit is checked for problems such
+//! as leaks. That check is skipped if the run stops early. A draining peer shuts its engines down
+//! before it leaves. If a peer is lost instead, `runner` reports that its engines weren't checked.
 
 use std::num::NonZeroU32;
 
@@ -60,7 +60,7 @@ pub enum PersistentProcessError {
         /// The output, from the first answer on.
         printed: String,
     },
-    /// A fork server printed this, which is not a response that it may give.
+    /// A fork server printed this text, which is not a valid response.
     #[error("printed '{0}' where a response was expected")]
     WrongResponse(String),
     /// The engine printed this between tests.

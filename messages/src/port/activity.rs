@@ -185,7 +185,7 @@ impl TestTally {
 }
 
 impl RunDescription {
-    /// Creates the subject for these suites in the tree at `root`. All may be untrusted.
+    /// Creates the description of a run of `suites` in the tree at `root`. Both arguments may be untrusted.
     pub fn of_suites<'a>(root: &str, suites: impl IntoIterator<Item = &'a str>) -> Self {
         Self::new(root, &Vec::from_iter(suites).join(", "))
     }

@@ -766,7 +766,8 @@ pub fn job_setup(
         native: native.cloned().unwrap_or_else(NativeEngine::here),
         ..JobSetup::bare(ConfinementPolicy {
             write,
-            // Build systems compile the project's path into tests.
+            // Build systems compile the project's absolute path into tests, so make the client's path
+            // lead to the job's workspace.
             workspace_alias: Some(PathAlias {
                 link: packet.client_root.clone().into(),
                 target: job_dirs.root.clone().into(),

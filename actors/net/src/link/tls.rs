@@ -33,7 +33,7 @@ use crate::trust::TrustedKeys;
 /// mismatch in a readable message.
 const ALPN: &[u8] = b"flotilla";
 
-/// Returns the cryptography of all links.
+/// Returns the rustls crypto provider that all links use.
 #[expect(
     deprecated,
     reason = "ring has no post-quantum key exchange, but compiles much faster than aws-lc"

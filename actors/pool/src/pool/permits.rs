@@ -105,7 +105,7 @@ impl DaemonPermits {
         }
     }
 
-    /// Returns the requests of all tests that run or wait.
+    /// Returns the permit requests of all running and waiting tests.
     pub fn claims(&self) -> Vec<(u64, ConcurrencyLimits)> {
         self.state().claimed.clone().into_iter().collect()
     }
@@ -118,7 +118,7 @@ impl DaemonPermits {
         self.granted.notify_all();
     }
 
-    /// Lets all tests run, until the next [grant](Self::grant).
+    /// Lets all tests run without permits, until the next [grant](Self::grant).
     pub fn waive(&self) {
         self.state().waived = true;
         self.granted.notify_all();

@@ -33,7 +33,7 @@ pub(super) struct SlotProcess {
 /// The persistent processes of one kind.
 #[derive(Default)]
 pub(super) struct PersistentProcesses {
-    /// The idle processes with the slots that used them last, in the order of that use.
+    /// The idle processes, least recently used first, each with the slot that last used it.
     idle: Mutex<Vec<(usize, SlotProcess)>>,
     /// The number of processes that failed before any completed a test.
     failures: AtomicU32,
@@ -93,8 +93,10 @@ impl PersistentProcesses {
         Some(idle.remove(index).1)
     }
 
-    /// Takes a process that runs this command, whichever slot has used it. If there is none, and
-    /// `max_idle` others are idle, kills the least recently used to make room for a new one.
+    /// Takes an idle process that was started with `launch`, regardless of which slot last used it.
+    ///
+    /// If there is no match and at least `max_idle` processes are idle, kills the least recently used
+    /// one to make room for a new process.
     pub(super) fn take_matching(
         &self,
         launch: LaunchSpec<'_>,
@@ -106,7 +108,7 @@ impl PersistentProcesses {
             return Some(idle.remove(index).1);
         }
         let evicted = (idle.len() >= max_idle).then(|| idle.remove(0));
-        // Killing waits for the process, so let the other slots go on first.
+        // Dropping a process kills it and waits for its exit, so release the lock first to unblock other slots.
         drop(idle);
         drop(evicted);
         None

@@ -308,11 +308,12 @@ impl ServiceManager {
         }
     }
 
-    /// Stops all services. They are all signalled before the first is waited for, so that they share one grace period.
+    /// Stops all services. Signals all of them before waiting for any, so that their grace periods overlap.
     pub(super) fn stop_all(&self) {
         let states = self.states.take_all();
         for state in &states {
-            // A slot that is still starting a service holds its lock, and stops it itself.
+            // A slot holds the lock while it starts a service. Skip that service: it is stopped when
+            // the slot drops its reference to the state.
             if let Ok(state) = state.try_lock()
                 && let Some(ServiceState::Running(server)) = &*state
             {

@@ -1,4 +1,4 @@
-//! Finds what has changed between the daemon's lists of peers.
+//! Computes the changes between successive peer lists from the daemon.
 
 use std::collections::BTreeMap;
 

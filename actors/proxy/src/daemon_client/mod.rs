@@ -74,7 +74,7 @@ pub enum DaemonConnectError {
 }
 
 impl DaemonConnectError {
-    /// Whether trying again would not help, because the daemon is one that this program cannot talk to.
+    /// Whether retrying is pointless, because the daemon has a different key or protocol version, or TLS failed.
     pub fn is_permanent(&self) -> bool {
         matches!(
             self,

@@ -1,7 +1,7 @@
 //! Communication between a run and the local daemon while tests are running.
 //!
-//! A run that has lost its daemon, or has not reached it yet, keeps its peers and needs no permits. When the daemon
-//! answers, the run claims its slots and permits, and applies the daemon's current trust.
+//! While the daemon is unreachable, the run keeps its current peers, and tests start without permits. Once the
+//! daemon answers, the run claims its slots and permits, and applies any changes in which peers the daemon trusts.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ use super::{DaemonClient, DaemonConnectError, DaemonRequestError, KnownPeers, Pe
 const PEERS_INTERVAL: Duration = Duration::from_secs(2);
 /// How long to wait between attempts to reach a daemon that was lost.
 const RECONNECT_INTERVAL: Duration = Duration::from_millis(250);
-/// How long the daemon may be away before the user is told. A restart takes less.
+/// How long the daemon may be unreachable before the user is notified. This is longer than a restart takes.
 const SILENT_ABSENCE: Duration = Duration::from_secs(5);
 /// Maximum number of queued requests. Requests are best-effort, so any beyond this are dropped.
 const MAX_REQUESTS: usize = 256;
@@ -46,7 +46,7 @@ enum Request {
     Permits(Arc<DaemonPermits>),
 }
 
-/// The part of a run that follows the daemon's peers.
+/// The recipients of peer changes, and of notices that the daemon is unreachable.
 #[derive(Debug)]
 struct PeerWatcher {
     changes: Recipient<PeerChange>,
@@ -54,9 +54,10 @@ struct PeerWatcher {
 }
 
 impl DaemonSession {
-    /// Starts a session over `client`, through which `slots` are claimed. `peers` is the daemon's
-    /// current list of peers. Must be called in an actix `System`. The task ends when the link has
-    /// been closed.
+    /// Starts a session over `client`, the link on which the run claims its `slots`.
+    ///
+    /// `peers` is the daemon's current peer list. Must be called in an actix `System`. The returned
+    /// task finishes once the link is closed.
     pub fn start(
         client: DaemonClient,
         identity: Arc<Identity>,
@@ -130,14 +131,14 @@ impl DaemonSession {
         self.inform(DaemonRequest::Unresponsive { peer, reason });
     }
 
-    /// Sends all peer changes since the session started to `changes`, each within about two
-    /// seconds. If the daemon stays away, `notices` is told once for each absence.
+    /// Sends all peer changes since the session started to `changes`, each within about two seconds. If
+    /// the daemon stays unreachable, sends one notice per outage to `notices`.
     pub fn watch(&self, changes: Recipient<PeerChange>, notices: Recipient<AggregatorMsg>) {
         self.request(Request::Watch(PeerWatcher { changes, notices }));
     }
 
-    /// Returns the permits for a run that allows `max_heavy` concurrent HEAVY tests. While the
-    /// daemon is away, all permits are granted.
+    /// Returns the permits for a run that allows `max_heavy` concurrent HEAVY tests. While the daemon
+    /// is unreachable, all permits are granted.
     pub fn permits(&self, max_heavy: usize) -> Arc<DaemonPermits> {
         let permits = Arc::new(DaemonPermits::new(max_heavy));
         if !self.request(Request::Permits(Arc::clone(&permits))) {
@@ -160,7 +161,7 @@ impl DaemonSession {
     }
 }
 
-/// The task behind a [`DaemonSession`], with the state that outlives a link.
+/// The background task of a [`DaemonSession`]. Its state persists across reconnections.
 struct SessionTask {
     address: Endpoint,
     requests: Receiver<Request>,
@@ -170,9 +171,9 @@ struct SessionTask {
     permits: Arc<DaemonPermits>,
     /// The number of slots that was claimed last.
     slots: u16,
-    /// The run's latest count of its tests on this machine.
+    /// The latest reported tally of the run's tests on this machine.
     tests_here: TestTally,
-    /// That count when the current link was opened.
+    /// The value of `tests_here` when the current link was opened.
     tests_before_link: TestTally,
     has_answered: Arc<AtomicBool>,
     has_reported_waiting: bool,
@@ -218,7 +219,7 @@ impl SessionTask {
         }
     }
 
-    /// Takes a request of the run. Returns what to tell the daemon, if anything.
+    /// Applies a request from the run to the session's state. Returns the request to send to the daemon, if any.
     fn accept(&mut self, request: Request) -> Option<DaemonRequest> {
         match request {
             Request::Inform(mut question) => {
@@ -267,7 +268,7 @@ impl SessionTask {
         Ok(())
     }
 
-    /// Tells a new daemon what the run had claimed from the old one.
+    /// Claims the run's slots and permits again after reconnecting.
     async fn claim_again(&mut self, client: &mut DaemonClient) -> Result<(), DaemonRequestError> {
         let slots = self.slots;
         client.ask(DaemonRequest::ClaimSlots { slots }).await?;
@@ -294,7 +295,8 @@ impl SessionTask {
                 Err(error) => error,
             };
             let is_final = error.is_permanent();
-            // A run that has not begun to use peers has no trust to keep current.
+            // If the daemon has never answered, the run has no peers from it, so there is no need to
+            // warn that revocations no longer reach the run.
             if !self.has_answered.load(Ordering::Relaxed) {
                 continue;
             }
@@ -323,7 +325,7 @@ impl SessionTask {
             tokio::select! {
                 output = &mut future => return Some(output),
                 request = self.requests.recv() => {
-                    // Reports for the daemon are lost while it is away.
+                    // Update the session's state, but discard any request for the unreachable daemon.
                     self.accept(request?);
                 }
             }
@@ -341,7 +343,7 @@ impl Drop for SessionTask {
     }
 }
 
-/// Ignores a refusal, after which the link is still usable.
+/// Treats a request that the daemon rejected as a success, because the link is still usable.
 fn survivable(result: Result<(), DaemonRequestError>) -> Result<(), DaemonRequestError> {
     if let Err(DaemonRequestError::Refused(reason)) = &result {
         log::info!("the local peerd rejected a request: {reason}");

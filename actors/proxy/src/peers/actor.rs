@@ -41,8 +41,8 @@ use crate::proxy::{
 /// bounded.
 const MAX_REFUSED_HOSTS: usize = 8;
 
-/// The timeout for notifying peers that the run is over. A vanished peer costs this in addition to the
-/// three seconds until it is suspected, and docs/design/cross-checks.md promises four in all.
+/// The timeout for notifying peers that the run is over. A vanished peer delays the run by this timeout plus the
+/// three seconds until it is suspected, and docs/design/cross-checks.md limits the total to four seconds.
 const GOODBYE_TIMEOUT: Duration = Duration::from_millis(700);
 /// How often the scheduler is polled for whether it needs more peers.
 const DEMAND_EVERY: Duration = Duration::from_millis(200);
@@ -80,7 +80,7 @@ pub struct Peers {
     refused_hosts: Vec<String>,
     /// Caveats that have already been reported.
     caveats: BTreeSet<String>,
-    /// The notices that are due when a peer is first sent files.
+    /// The notices to print when files are first sent to a peer.
     transfer_notices: Vec<String>,
     over: bool,
 }

@@ -50,9 +50,9 @@ pub struct PeersOptions {
     pub trusted: Vec<Fingerprint>,
     /// The delay between the start of the run and the first use of peers.
     pub after: Duration,
-    /// Whether that delay ends once the history shows that the run is long.
+    /// Whether to skip the rest of `after` once recorded test durations show that the run will be long.
     pub skips_delay_if_long: bool,
-    /// What peers get.
+    /// The files to send to peers.
     pub inputs: Arc<LazyInputs>,
     /// Whether `inputs` has more than one platform.
     pub has_several_platforms: bool,
@@ -67,11 +67,11 @@ pub struct PeersOptions {
     pub conditions: SystemConditions,
     /// The locales that the suites need.
     pub suite_locales: SuiteLocales,
-    /// Receives what peers don't get of the project, once the inputs have been scanned.
+    /// Set once the inputs have been scanned, to describe the project files that are not sent to peers.
     pub omission_hint: Arc<OnceLock<OmissionHint>>,
-    /// The warnings to report once a peer is contacted, besides those of `inputs`.
+    /// The warnings to report once a peer is contacted, in addition to [`SelectedInputs::warnings`].
     pub warnings: Vec<String>,
-    /// Whether to report the peers that confine tests less than fully.
+    /// Whether to report peers that run tests without full confinement.
     pub is_verbose: bool,
     /// How long a peer may go without progress, on top of the time allowed for its current work.
     pub timeout: Duration,
@@ -85,29 +85,34 @@ pub struct PeersOptions {
     pub daemon: Option<DaemonSession>,
 }
 
-/// The inputs of peers, or the reason why they can get none. Selecting them may take a walk of the whole
-/// project, so it is left to the thread that scans them, and a short run never does it.
+/// The files to send to peers, or the error from selecting them.
+///
+/// Selection may walk the whole project, so it is deferred to the thread that scans the inputs. A short
+/// run never pays for it.
 pub type LazyInputs = LazyLock<InputsResult, Box<dyn FnOnce() -> InputsResult + Send>>;
 type InputsResult = Result<SelectedInputs, Arc<dyn Error + Send + Sync>>;
 
-/// What peers get of a run.
+/// The files that a run sends to peers, with the related warnings and notices.
 #[derive(Debug, Default)]
 pub struct SelectedInputs {
     /// The platforms of the run's builds, each with the files that its tests need.
     pub platforms: Vec<(PlatformBuilds, InputSelection)>,
-    /// What has selected the files. Without it, every scan uses the same selection.
+    /// Repeats the selection for later scans. With `None`, every scan uses the same selection.
     pub selector: Option<Arc<dyn InputSelector>>,
     /// The warnings to report once a peer is contacted.
     pub warnings: Vec<String>,
-    /// The notices about files that the user may not expect to leave. They are only reported if a peer is sent anything.
+    /// Notices about files that the user may not expect to be sent to peers. They are only reported
+    /// once a transfer starts.
     pub transfer_notices: Vec<String>,
-    /// The sent files that git ignores, relative to the root, apart from those in wholly ignored directories.
+    /// The files that are sent although git ignores them, relative to the root. Excludes files in
+    /// directories that git ignores entirely.
     pub sent_although_ignored: BTreeSet<PathBuf>,
 }
 
 impl SelectedInputs {
-    /// Returns the platforms with their files as they are now, since files come and go during a run. If those
-    /// cannot be selected, the first selection stays in force, so that nothing new is sent.
+    /// Returns the platforms with a fresh selection of files, since files are created and deleted during a run.
+    ///
+    /// If selecting again fails, the original selection is used, so that no additional files are sent.
     fn current_platforms(&self) -> Vec<(PlatformBuilds, InputSelection)> {
         let mut platforms = self.platforms.clone();
         let latest = self
@@ -118,7 +123,7 @@ impl SelectedInputs {
             *selection = latest;
         }
         for (_, selection) in &mut platforms {
-            // A named file that has since been deleted is not an error.
+            // Drop selected paths that have since been deleted, so that they don't cause an error.
             let root = &selection.root;
             selection
                 .chosen

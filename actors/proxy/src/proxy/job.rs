@@ -34,7 +34,7 @@ pub struct JobSettings {
     pub difference_policy: DifferencePolicy,
     /// The locales that the suites need.
     pub suite_locales: SuiteLocales,
-    /// The message that names what peers don't get of the project, if there is anything.
+    /// Describes the project files that are not sent to peers, if any.
     pub omission_hint: OmissionHint,
     /// Starts the peers that are workers.
     pub launchers: Rc<WorkerLaunchers>,

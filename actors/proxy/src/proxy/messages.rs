@@ -34,9 +34,9 @@ pub enum ProxyEventKind {
     /// The peer differs from this machine in a way that may change results. The text is for
     /// display.
     Caveat(String),
-    /// The peer confines tests less than fully, as its owner allows. The text is for display.
+    /// The peer runs tests without full confinement, which its owner has allowed. The text is for display.
     WeakConfinement(String),
-    /// Some of the inputs have left this machine.
+    /// A pack of input files has been sent to the peer.
     PackSent,
     /// The peer has stopped starting tests for now.
     Draining,

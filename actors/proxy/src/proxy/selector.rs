@@ -1,21 +1,22 @@
-//! The questions that a proxy has for the code that decides which files peers get.
+//! The interface between proxies and the code that selects the files to send to peers.
 
 use std::fmt::Debug;
 use std::sync::Arc;
 
 use flotilla_store::inputs::InputSelection;
 
-/// Decides which files peers get. Its methods may walk the project.
+/// Selects the files to send to peers. Its methods may be slow, because they can walk the project.
 pub trait InputSelector: Debug + Send + Sync {
     /// Selects the files of each platform again. Returns `None` if it cannot tell which new files may be sent.
     fn select_again(&self) -> Option<Vec<InputSelection>>;
 
-    /// Returns the message that lists what the first selection has left out, starting with the files that appear in
-    /// the `output` of a failure. Returns `None` if nothing was left out.
+    /// Returns a message that lists the paths omitted from the original selection, or `None` if there are none.
+    ///
+    /// Files that are mentioned in `output`, the output of a failed test, are listed first.
     fn omission_hint(&self, output: &str) -> Option<String>;
 }
 
-/// What peers don't get of the project, which may explain their failures.
+/// Describes the project files that are not sent to peers, whose absence may explain failures on peers.
 #[derive(Clone, Debug)]
 pub struct OmissionHint {
     pub(crate) selector: Option<Arc<dyn InputSelector>>,
@@ -24,7 +25,7 @@ pub struct OmissionHint {
 }
 
 impl OmissionHint {
-    /// Returns the message for a failure with this output, unless peers have everything.
+    /// Returns the hint for a failure with this output, or `None` if no files were omitted.
     pub fn text(&self, output: &str) -> Option<String> {
         let omitted = self
             .selector

@@ -20,7 +20,7 @@ pub enum DifferencePolicy {
     Warn,
     /// The peer gets none of the tests that the difference may affect.
     KeepOut,
-    /// The peer gets none of these builds, which are those that this machine can run.
+    /// The peer is not used for the listed builds, which are the builds that this machine can run itself.
     KeepBuildsOff(Vec<u32>),
 }
 

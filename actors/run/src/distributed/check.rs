@@ -21,7 +21,7 @@ use super::network::{AvailablePeers, PeerSearchSetup};
 use super::peer_inputs::{decide_distribution, lazy_inputs};
 use crate::machines::{ExecutorRow, MachineReport, PeerSearchContext};
 
-/// What stands in place of a machine's name in the row that explains why no peer is used.
+/// The placeholder for the machine name in the row that explains why no peer is used.
 const NO_PEERS: &str = "(no peers)";
 
 impl ExecutorRow {
@@ -143,7 +143,7 @@ fn describe_inputs(
     let mut ignored = BTreeSet::new();
     for (_, selection) in &selected.platforms {
         let tree = scan(selection, &mut cache)?;
-        // Only the scan applies the user's exclusions.
+        // The user's exclusions are only applied by the scan, so list just the git-ignored files that it kept.
         for file in &tree.scanned {
             ignored.extend(
                 selected
@@ -218,7 +218,7 @@ async fn check_target(
         transport,
         key,
     } = target;
-    // If no inputs can be selected, that gets a row of its own.
+    // An error in selecting the inputs is reported in its own row, so ignore it for this peer.
     let inputs = peers.inputs.as_ref().as_ref().ok();
     let fits = |arch: &str| inputs.is_none_or(|inputs| inputs.has_build_for(arch));
     match transport {

@@ -78,17 +78,20 @@ impl LocalDaemonSession {
 pub struct DaemonSearch {
     /// The local daemon, if it is reachable or the run keeps trying to reach it.
     pub daemon: Option<LocalDaemonSession>,
-    /// Why the daemon has not listed its peers, if the run starts without them and keeps trying.
+    /// The error from querying the local daemon, if the run starts without peers and keeps trying to connect.
     pub absence: Option<PeersError>,
     /// Machines that were discovered or specified but that the run cannot use, with the reasons.
     pub unusable: Vec<PeerRoleChange>,
-    /// Why the run starts without peers, if some may join later and the user would miss them.
+    /// A notice that no peer is usable yet, but that peers may join later. Only set if the user relies
+    /// on peers, or if a peer has a problem worth reporting.
     pub waiting_notice: Option<String>,
 }
 
 impl DaemonSearch {
-    /// Finds the usable peers that run a daemon. `can_start_alone` is whether this machine can run all tests until a peer joins,
-    /// and `keeps_trying` whether peers may also join if the local daemon only answers later.
+    /// Finds the usable peers that run a daemon.
+    ///
+    /// `can_start_alone` is whether this machine can run all tests until a peer joins. If `keeps_trying` is also
+    /// set and the local daemon doesn't answer, the run keeps trying to connect, so that peers can join later.
     pub async fn find(
         &mut self,
         search_context: &PeerSearchContext<'_>,

@@ -1,9 +1,11 @@
-//! Decides when a run explains why tests don't use peers. A run that ends before peers would have joined has lost
-//! nothing, so most explanations wait.
+//! Decides when a run explains why its tests don't run on peers.
+//!
+//! Most explanations are deferred, because a run that ends before peers would have joined would not
+//! have been faster with them.
 
 use flotilla_distribution::LocalSuiteReason;
 
-/// What keeps tests from peers, although the run goes on.
+/// A reason why some or all tests cannot run on peers. It does not stop the run.
 #[derive(Clone, Copy, Debug)]
 pub enum PeerObstacle {
     /// The local daemon is not running.
@@ -16,7 +18,7 @@ pub enum PeerObstacle {
     Variable,
     /// A suite cannot work on peers.
     SuiteUnportable,
-    /// A suite lacks consent, or one of its files is excluded.
+    /// The user has not consented to sending a suite to peers, or has excluded one of its files.
     SuiteUndecided,
     /// A suite has `distribute = false`.
     SuiteForbidden,
@@ -37,7 +39,7 @@ impl From<&LocalSuiteReason> for PeerObstacle {
 pub enum PeerInterest {
     /// The user did not ask for other machines, and none is usable.
     Indifferent,
-    /// Peers would join once the run has proved to be long.
+    /// Peers would only join after the initial delay (`--network-min-seconds`).
     Eventual,
     /// The user expects other machines from the start.
     Immediate,
@@ -78,7 +80,7 @@ pub fn explanation_time(obstacle: PeerObstacle, run: ExplanationContext) -> Expl
 
     match (obstacle, run.interest) {
         (DaemonStopped | DaemonSilent, _) if run.relies_on_daemons => BeforeRun,
-        // The daemon may still answer, so only the end of the run shows whether peers were lost.
+        // The daemon may still answer, so wait until the end of the run to report that peers went unused.
         (DaemonStopped, _) => AfterLongRun,
         (DaemonSilent, _) => AfterJoinTime,
         (Variable, _) => AtJoinTime,
@@ -99,7 +101,7 @@ mod tests {
 
     #[test]
     fn an_obstacle_is_explained_sooner_the_more_the_user_needs_peers() {
-        // The columns are the levels of interest, and then a run with `--network`.
+        // The columns are the four `PeerInterest` levels in order, followed by a run with `--network`.
         for (obstacle, expected) in [
             (
                 DaemonStopped,

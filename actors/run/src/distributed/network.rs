@@ -38,7 +38,7 @@ use crate::outputs::{FinalEventStage, ReporterSet};
 
 /// The default for `--network-min-seconds`. A shorter run would end before its inputs were sent.
 const DEFAULT_NETWORK_MIN_SECONDS: Seconds = Seconds::new(1);
-/// A run that takes this long suggests how to use peers.
+/// After a run that takes at least this long, `runner` suggests how to use peers.
 const LONG_RUN: Seconds = Seconds::new(5);
 /// The default for `peer-timeout`, in seconds.
 const DEFAULT_PEER_TIMEOUT: Seconds = Seconds::new(120);
@@ -209,8 +209,8 @@ impl PeerSearchSetup {
         Ok(network)
     }
 
-    /// Looks for peers, and claims slots from the local daemon. With `keeps_trying`, a daemon that doesn't answer
-    /// now may still bring peers later.
+    /// Looks for peers, and claims slots from the local daemon. With `keeps_trying`, the run keeps
+    /// trying to reach a daemon that doesn't answer, so that peers can join later.
     pub(super) async fn find(
         self,
         search_context: &PeerSearchContext<'_>,
@@ -227,7 +227,8 @@ impl PeerSearchSetup {
         if !search_context.request.machines.no_network {
             network.peers = network.choose(search_context, keeps_trying).await;
         }
-        // If no peer could join anyway, the absent daemon is the first reason for that.
+        // If paired machines are ruled out and the local daemon has not answered either, report the
+        // unreachable daemon as the reason.
         let lost = match &mut network.peers {
             Err(why) if network.setup.executors.is_empty() => Some(why),
             _ => network.why_no_daemons.as_mut(),
@@ -343,14 +344,14 @@ pub struct AvailablePeers {
     pub(super) why_no_daemons: Option<NoPeers>,
     /// The local daemon, and the machines that the run cannot use.
     pub(super) search: DaemonSearch,
-    /// Which suites may leave. It is only determined if there may be peers.
+    /// Which suites may run on peers. Only computed if the run may have peers.
     pub(super) distribution: Option<Arc<DistributionPlan>>,
     /// Whether the user asked for other machines, or some are usable.
     pub(super) is_wanted: bool,
 }
 
 impl AvailablePeers {
-    /// Chooses the machines, and decides what they get.
+    /// Chooses the peers, and decides which suites to run on them.
     async fn choose(
         &mut self,
         search_context: &PeerSearchContext<'_>,
@@ -359,7 +360,7 @@ impl AvailablePeers {
         let Self { setup, search, .. } = self;
         let request = search_context.request;
         let policy = setup.policy;
-        // A run with workers goes on without paired machines.
+        // If paired machines are unusable, a run with workers records the reason and continues with the workers.
         let mut without_daemons = |reason: NoPeersReason| {
             let why = NoPeers::new(reason, policy.requirement);
             if setup.executors.is_empty() {
@@ -387,7 +388,8 @@ impl AvailablePeers {
         };
         let decided = decide_distribution(search_context, &setup.environment, policy);
         let distribution = self.distribution.insert(decided.map_err(failed)?);
-        // Without the daemon, `inputs` may never matter. If a peer does join, these are reported then.
+        // Warn about ineffective `inputs` entries. If the run is waiting for the daemon, it may never
+        // use peers, so `options` defers these warnings until a peer is contacted.
         if search.absence.is_none() || !setup.executors.is_empty() {
             for notice in &distribution.unused_inputs {
                 request.warn(notice);
@@ -395,10 +397,10 @@ impl AvailablePeers {
         }
         let opt_out = policy.opt_out(&setup.environment, distribution.needs_request);
         match opt_out {
-            // No machine gets anything, which is reported below.
+            // No suite can run on peers, which is reported below.
             _ if distribution.platform_count() == 0 => {}
             Some(reason) if !found.targets.is_empty() => found = without_daemons(reason.into())?,
-            // No peer is lost now, but none may join later either.
+            // No peer is online, so the opt-out isn't worth reporting, but peers must not join later either.
             Some(_) if found.others_join => {
                 found = without_daemons(PeersError::NoneOnline.into())?;
             }
@@ -426,7 +428,7 @@ impl AvailablePeers {
         std::mem::take(&mut self.search.unusable)
     }
 
-    /// Returns the messages about what keeps tests from peers that are due at one of these times.
+    /// Returns the messages that explain why tests don't run on peers, for the obstacles due at one of `times`.
     fn explanations(&self, machines: &MachineOptions, times: &[ExplanationTime]) -> Vec<String> {
         use NoPeersReason::{Declined, Failed};
         use PeerOptOut::{LocalVariable, UnsentVariables};
@@ -459,7 +461,7 @@ impl AvailablePeers {
             self.search.absence.as_ref()
         };
         let is_waiting = absence.is_some() && self.setup.executors.is_empty();
-        // `connect` has warned about any reason that is not expected.
+        // Only handle expected reasons, because `connect` has already warned about the others.
         if let Some(why) = self
             .why_no_daemons
             .as_ref()
@@ -489,14 +491,14 @@ impl AvailablePeers {
         if is_due(PeerObstacle::PeersUnusable) {
             messages.extend(self.search.waiting_notice.clone());
         }
-        // Without any machine that they could go to, it doesn't matter which suites must stay.
+        // While the run has neither a daemon nor workers, all suites run locally, so don't explain which ones must.
         messages.extend(explain(self.local_suites(), |reason| {
             !is_waiting && is_due(reason.into())
         }));
         messages
     }
 
-    /// Returns when peers would have joined, and what to say then about the obstacles to them.
+    /// Returns the delay after which peers would have joined, and the notice to print then about why they did not.
     pub fn delayed_notice(&self, machines: &MachineOptions) -> Option<(Duration, String)> {
         let notices = self.explanations(machines, &[ExplanationTime::AtJoinTime]);
         (!notices.is_empty()).then(|| (self.setup.delay(machines), notices.join("\n")))
@@ -550,7 +552,7 @@ impl AvailablePeers {
         }
     }
 
-    /// Adds the reporter that names the paths which peers do not get, if there are any.
+    /// Adds the reporter that lists the paths that were not sent to peers, if the run uses peers.
     pub(crate) fn report_omitted_paths(&self, reporters: &ReporterSet<'_>) {
         if let Ok(peers) = &self.peers {
             let hint = Arc::clone(&peers.omission_hint);
@@ -558,7 +560,7 @@ impl AvailablePeers {
         }
     }
 
-    /// Says why paired machines did not help, after a run that was long enough to gain from them.
+    /// Prints why paired machines were not used, if the run was long enough to benefit from them.
     pub fn explain_unused_peers(&self, machines: &MachineOptions, elapsed: Duration) {
         let mut times = vec![ExplanationTime::AfterRun];
         if elapsed >= self.setup.delay(machines) {

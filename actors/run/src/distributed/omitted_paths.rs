@@ -1,4 +1,4 @@
-//! Lists the paths that peers did not get, after a result that they could explain.
+//! Lists the paths that were not sent to peers, after a failure that a missing file could explain.
 
 use std::sync::{Arc, OnceLock};
 
@@ -12,7 +12,7 @@ const MAX_OUTPUT: usize = 1 << 20;
 pub struct OmittedPathsReporter {
     /// Is set when the inputs have been scanned.
     hint: Arc<OnceLock<OmissionHint>>,
-    /// The output of the failures that only peers had, if there were any.
+    /// The combined output of the tests that failed only on peers, or `None` if there were no such tests.
     output: Option<String>,
 }
 

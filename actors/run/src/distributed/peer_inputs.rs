@@ -67,7 +67,7 @@ pub fn decide_distribution(
     Ok(Arc::new(distribution))
 }
 
-/// Returns what peers get, to be selected when it is first needed.
+/// Returns the files to send to peers, which are selected lazily on first use.
 pub fn lazy_inputs(
     search_context: &PeerSearchContext<'_>,
     distribution: &Arc<DistributionPlan>,
@@ -82,7 +82,7 @@ pub fn lazy_inputs(
     })))
 }
 
-/// Selects a run's files again, and knows what the first selection has left out.
+/// Repeats the selection of a run's input files, and remembers the paths that the original selection omitted.
 struct RunSelector {
     distribution: Arc<DistributionPlan>,
     checkout: RunCheckout,
@@ -127,7 +127,8 @@ impl RunCheckout {
         }
     }
 
-    /// Converts shipments for the proxies. Runs their engines to get the fingerprints.
+    /// Converts `all` to the [`SelectedInputs`] that proxies use. Runs each shipment's engine to get
+    /// its version fingerprint.
     fn with_fingerprints(
         self,
         distribution: Arc<DistributionPlan>,

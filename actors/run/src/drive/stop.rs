@@ -15,7 +15,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 const SIGHUP: i32 = 1;
 const SIGINT: i32 = 2;
 const SIGTERM: i32 = 15;
-/// How long after a test's death this process may notice the same signal.
+/// How long to wait for this process to notice a signal that has already killed one of its tests.
 const SIGNAL_DELAY: Duration = Duration::from_millis(100);
 
 /// Returns the termination signal that this process has received, if any.
@@ -30,7 +30,8 @@ pub enum StopSource {
         /// Whether the run also stops, as for SIGINT, when standard output is a pipe and its reader
         /// goes away.
         stops_when_reader_leaves: bool,
-        /// Returns the signal that has arrived, if any. One from before the run stops it just like a later one.
+        /// Returns the signal that has been received, if any. A signal that arrived before the run
+        /// started also stops the run.
         received: ReceivedSignal,
     },
     /// Any other sender.
@@ -38,7 +39,7 @@ pub enum StopSource {
 }
 
 impl StopSource {
-    /// Returns the means to ask for a signal, if signals stop the run.
+    /// Returns the callback that reports a received signal, or `None` if this source is a channel.
     pub(super) fn received_signal(&self) -> Option<ReceivedSignal> {
         match self {
             Self::Signals { received, .. } => Some(Arc::clone(received)),
@@ -81,8 +82,10 @@ impl StopSource {
     }
 }
 
-/// Whether a test was killed by a signal that was meant for this process. A terminal signals the whole process
-/// group, which a new process only leaves once it first gets to run.
+/// Whether a test was killed by a signal that was meant for this process.
+///
+/// A terminal signals our whole process group, and a newly spawned test stays in that group until it is
+/// first scheduled.
 pub(super) fn died_of_our_signal(result: &LeaseResult, received: &ReceivedSignal) -> bool {
     let LeaseResult::Judged(judged) = result else {
         return false;
@@ -132,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_signal_that_has_arrived_excuses_a_death() {
+    fn a_killed_test_is_excused_only_if_the_runner_received_the_same_signal() {
         const SIGSEGV: i32 = 11;
         for (signal, reason, is_excused) in [
             (SIGINT, Some(StopReason::Interrupted), true),

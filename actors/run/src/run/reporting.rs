@@ -52,7 +52,7 @@ fn is_on(variable: &str, request: &RunRequest) -> bool {
         .any(|off| value.eq_ignore_ascii_case(off))
 }
 
-/// Returns what reporters know about a run, and how they show it.
+/// Returns the context for reporters: the description of the run, and the display settings.
 pub(super) fn report_context(
     request: &RunRequest,
     console: &ConsoleOutput,

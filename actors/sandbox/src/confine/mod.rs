@@ -8,8 +8,8 @@
 //! containing only the `visible` paths. Landlock restricts tests to the same paths, even where
 //! namespaces are unavailable. Finally, `syscalls` blocks the system calls that could bypass both.
 //!
-//! Before Linux 5.19, Landlock would forbid moving files, so full confinement relies on its
-//! read-only mounts instead, and tests can write to their own files in `/proc`.
+//! Before Linux 5.19, enabling Landlock would forbid moving files between directories. On those kernels, full
+//! confinement relies on its read-only mounts instead, so tests can write to their own files in `/proc`.
 //!
 //! Seccomp blocks io_uring, keyrings, System V IPC, message queues, BPF, performance counters,
 //! `fallocate`, new user namespaces, unusual socket families, and changing limits or scheduling by
@@ -54,7 +54,7 @@ pub struct ConfinementPolicy {
     /// Directories to exclude from the installed system, even if they are under `/opt` or a similar
     /// directory.
     pub hide: Vec<OsString>,
-    /// A further name for the job's workspace. It only exists with full confinement.
+    /// A symlink that gives the job's workspace a second path. It is only created with full confinement.
     pub workspace_alias: Option<PathAlias>,
     /// The user and group ID for the tests, which only root can change. `None` keeps this process's
     /// IDs.
@@ -143,7 +143,8 @@ impl ConfinementPolicy {
 /// A symlink to create in a job's private root.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PathAlias {
-    /// The path of the link. It is untrusted, and is ignored if it would get in the way of anything else.
+    /// The path of the link. It is untrusted, so the link is not created if it would overlap a path
+    /// that tests can see.
     pub link: OsString,
     /// The directory that the link leads to.
     pub target: OsString,

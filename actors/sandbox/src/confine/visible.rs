@@ -84,15 +84,17 @@ impl VisiblePaths {
         if let Some(alias) = &confinement.workspace_alias
             && visible.is_vacant(alias.link.as_ref(), &hidden)
         {
-            // Collecting the components drops a trailing slash, with which no link can be created.
+            // Collecting the components strips any trailing slash, which would make creating the symlink fail.
             let link = Path::new(&alias.link).components().collect();
             visible.aliases.insert(link, alias.target.clone().into());
         }
         Ok(visible)
     }
 
-    /// Whether a link at this untrusted path would neither replace anything that tests see, nor be created inside it.
-    /// Temporary and `hidden` directories may contain the link, since they are empty or absent in a private root.
+    /// Whether a symlink can safely be created at the untrusted path `link`.
+    ///
+    /// The link must not be equal to, above or below any path that tests can see. It may be below a
+    /// temporary or `hidden` directory, since those are empty or absent in a private root.
     fn is_vacant(&self, link: &Path, hidden: &[PathBuf]) -> bool {
         let system = INSTALLED.iter().chain(&["/dev", "/proc"]).map(Path::new);
         let mut occupied = system.chain(
@@ -226,7 +228,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_clients_root_only_gets_a_link_where_nothing_else_is() {
+    fn the_workspace_alias_is_only_created_if_it_overlaps_no_visible_path() {
         let mut visible = VisiblePaths::default();
         visible
             .paths

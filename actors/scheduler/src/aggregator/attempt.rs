@@ -62,9 +62,10 @@ impl AttemptResult {
         self.has_outcome(Outcome::Pass)
     }
 
-    /// Whether this is an expected result that a peer would also have if it lacked a file: a skip, a pass that
-    /// any error gives, or a known failure that [is being
-    /// recorded](flotilla_messages::TestCase::records_local_failures).
+    /// Whether this result is expected, but could also be caused by a file that is missing on a peer.
+    ///
+    /// That applies to a skip, a pass of a test that accepts any error, and a known failure that [is
+    /// being recorded](flotilla_messages::TestCase::records_local_failures).
     pub fn only_counts_locally(&self) -> bool {
         let LeaseResult::Judged(judged) = &self.ending else {
             return false;

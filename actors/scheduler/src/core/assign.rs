@@ -114,8 +114,8 @@ impl SchedulerCore {
                 // The cached total may predate this executor becoming usable, so raise it to at
                 // least this executor's rate.
                 let share = (left * rate / total_rate.max(rate)).ceil() as usize;
-                // However small its share, an executor fills its slots. Withdrawn leases take up
-                // credit, but no time.
+                // Lease at least one test per slot, however small the executor's share. Add the
+                // withdrawn leases, which still use credit but take no time to run.
                 let wanted = share.max(executor.slots()) + executor.withdrawn;
                 (rate, wanted.min(executor.credit))
             }

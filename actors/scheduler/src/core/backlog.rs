@@ -1,24 +1,27 @@
-//! Decides which results of peers this machine checks first, and which failures it leaves unchecked when it is
-//! behind.
+//! Prioritizes the local checks of peers' results, and skips some checks when this machine falls behind.
 //!
-//! Once *n* checks in a row, at least four, have reproduced a cause, up to *n* failures with that cause may go
-//! unchecked. A *doubtful* result is always checked, goes first, and throttles its peer. Any other
-//! check is *routine*, and no peer waits for it.
+//! Failures are grouped by *cause*: a timeout, an unexpected pass, or the failure message with its
+//! values removed. A result that needs a [check](super::cross_check) has one of three priorities:
 //!
-//! Failures only go unchecked while this machine has as many checks waiting or running as it has
-//! slots. Each further check renews the allowance, or ends it. A cause is a message without its
-//! values, a timeout, or an unexpected pass.
+//! - *Doubtful*: no failure with its cause has been checked, the latest such check didn't reproduce the
+//!   cause, or its peer is *failing* (see below). The result is always checked, ahead of routine
+//!   checks, and throttles its peer.
+//! - *Routine*: the result is checked, but its peer keeps receiving tests in the meantime.
+//! - *Unchecked*: the failure is accepted without a check. This only happens while this machine has at
+//!   least as many checks waiting or running as it has slots, and the cause has an allowance left.
 //!
-//! A failure is doubtful if the last check of its cause didn't reproduce it, or there was none,
-//! or its peer is *failing*. A peer is failing from a difference, or from a failure before its first
-//! pass, until it passes a test. The failure of a test that also failed in the last run doesn't make it so.
+//! Once *n* consecutive checks (at least four) have reproduced a cause, the cause has an *allowance* of
+//! *n* unchecked failures. Each further check renews the allowance if it reproduces the cause, and
+//! cancels it otherwise.
 //!
-//! A broken machine tends to fail fast, and would attract most of the tests. So a peer gets no new
-//! tests while it has as many doubtful failures waiting as it has slots. A failing peer only
-//! gets one test per slot.
+//! A peer becomes *failing* when a cross-check overrules one of its failures, or when it fails a test before it has
+//! passed any, unless that test also failed in the previous run. It stops being failing when it passes a test.
 //!
-//! Checks wait for a local slot. While all are running long tests, peers with many failures stay
-//! idle, and `--max-fail` takes effect later.
+//! A broken machine tends to fail fast, and would attract most of the tests. So a peer receives no new tests while
+//! it has as many doubtful failures waiting as it has slots, and a failing peer only receives one test per slot.
+//!
+//! Checks need a local slot. While all local slots are running long tests, peers with many failures
+//! stay idle, and `--max-fail` takes effect later.
 
 use flotilla_messages::{CrossCheckFinding, Outcome, history_key};
 
@@ -41,7 +44,7 @@ impl CauseKey {
     pub(super) fn new(attempt: &AttemptResult) -> Self {
         let (outcome, reason) = attempt.ending.outcome_and_reason().unzip();
         let cause = match outcome {
-            // Where a test was at its timeout is a matter of chance.
+            // Ignore the message of a timeout, because it depends on how far the test happened to get.
             Some(Outcome::Timeout) => None,
             _ => reason.flatten().map(|reason| reason.cause()),
         };
@@ -49,16 +52,16 @@ impl CauseKey {
     }
 }
 
-/// What this machine's checks have shown about a cause that the last of them reproduced.
+/// The state of a failure cause that the latest local check reproduced.
 #[derive(Default)]
 pub(super) struct CauseRecord {
-    /// How many checks in a row have reproduced it.
+    /// The number of consecutive checks that have reproduced the cause.
     streak: usize,
-    /// How many failures with it may still go unchecked.
+    /// The number of further failures with this cause that may be accepted without a check.
     allowance: usize,
 }
 
-/// What becomes of a result that needs a check.
+/// How urgently a peer's result is checked, if at all. The module documentation defines the priorities.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum CheckPriority {
     Doubtful,
@@ -67,7 +70,7 @@ pub(super) enum CheckPriority {
 }
 
 impl SchedulerCore {
-    /// Decides what becomes of a result whose cross-check has yet to begin.
+    /// Returns the priority of the check for a peer's result.
     pub(super) fn check_priority(
         &self,
         index: TestIndex,
@@ -94,14 +97,15 @@ impl SchedulerCore {
         {
             CheckPriority::Unchecked
         } else if self.table.constraint(index).group.is_some() {
-            // A group's next turn is only reserved for doubtful checks, so a routine one would wait for the whole group.
+            // A group runs one test at a time, and only doubtful checks reserve its next turn. A
+            // routine check would have to wait until all of the group's tests had run.
             CheckPriority::Doubtful
         } else {
             CheckPriority::Routine
         }
     }
 
-    /// Queues the check of a result, or lets it count without one.
+    /// Queues the check of a result, or accepts the result without a check if `priority` is `Unchecked`.
     pub(super) fn queue_check(
         &mut self,
         index: TestIndex,
@@ -121,7 +125,7 @@ impl SchedulerCore {
         }
     }
 
-    /// Renews or ends the allowance of a cause, after this machine has checked a failure with it.
+    /// Renews the allowance of `cause` if the local `check` reproduced it, and cancels the allowance otherwise.
     pub(super) fn count_check(&mut self, cause: CauseKey, check: &AttemptResult) {
         if check.as_expected() || CauseKey::new(check) != cause {
             self.causes.remove(&cause);
@@ -134,8 +138,10 @@ impl SchedulerCore {
         }
     }
 
-    /// Decides again about the doubtful checks, which the throttle keeps few, and about the routine checks that
-    /// the allowance of `cause` may cover.
+    /// Recomputes the priorities of queued checks, and downgrades those that have become routine or unnecessary.
+    ///
+    /// This visits all doubtful checks, which are few because they throttle their peers, but only as
+    /// many routine checks of `cause` as its allowance covers.
     pub(super) fn review_checks(&mut self, cause: Option<CauseKey>, effects: &mut Vec<Effect>) {
         let record = cause.and_then(|cause| self.causes.get(&cause));
         let allowance = record.map_or(0, |record| record.allowance);

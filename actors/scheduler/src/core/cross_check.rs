@@ -1,7 +1,7 @@
 //! Cross-checks unexpected results from peers, so that a run has the same verdicts as a local one.
 //!
-//! 1. This machine *checks* the result by running the test, or another peer if this machine cannot. If
-//!    that is unexpected too, the check counts.
+//! 1. This machine *checks* the result by running the test. If it cannot run the test, another peer
+//!    does. If the check's result is unexpected too, it replaces the original result.
 //! 2. Otherwise the reporting peer *repeats* the test, up to twice. If a repeat is as expected, the
 //!    test is flaky, and the original result counts as a local failure would.
 //! 3. Otherwise the machines *differ*, and this machine's result counts.
@@ -11,23 +11,24 @@
 //! [`backlog`](super::backlog) decides which failures go unchecked when there are too many.
 //! docs/design/cross-checks.md explains the rule and its limits.
 //!
-//! Without local slots, another peer checks once it has passed a test, and only overrules a machine
-//! that has never passed one. Otherwise the failure stands, and both results are shown. It also
-//! stands if there is no other peer, if nothing else can run, or if its peer has passed a test and
-//! only full peers could check it.
+//! In a run without local slots, the check is done by another peer that has passed at least one test. That check
+//! only overrules a peer that has never passed a test. Otherwise the failure is kept, and both results are shown. A
+//! failure is accepted unchecked if there is no other peer, if the run would otherwise stall, or if the reporting
+//! peer has passed a test and all peers that could check it are busy with their owners' runs.
 //!
-//! Checks and repeats are not retries. `--retries`, `--flaky` and `--max-fail` apply afterwards, to
-//! a failure that stands. A retry runs here, or on a machine where the test failed. For a list or a
-//! baseline, and for a failure that was not checked, it always runs here.
+//! Checks and repeats are not retries. `--retries`, `--flaky` and `--max-fail` apply afterwards, to failures that
+//! remain after the cross-check. A retry runs on this machine, or on a peer where the test failed. It always runs
+//! on this machine if the run writes expectations or uses a baseline, or if the failure was not checked.
 //!
-//! A test that skips itself, or fails with an error typical of confinement (EACCES, EPERM, EROFS or
-//! ENETUNREACH), is simply run here, unless it prints the same error when it passes. `--stress` and
-//! `--until-fail` check nothing else, because they look for rare failures. Neither does `runner
-//! bisect` when it repeats a flaky test.
+//! If a test skips itself on a peer, or fails with an error typical of confinement (EACCES, EPERM, EROFS or
+//! ENETUNREACH), it runs on this machine, and the local result is used without repeats. The exception is a test
+//! that prints the same error when it passes locally. `--stress` and `--until-fail` only check these skips and
+//! errors, because they look for rare failures. So does `runner bisect` when it repeats a flaky test.
 //!
-//! A test that fails half of the time is reported as a difference in 1 of 8 remote failures, and one
-//! that fails a tenth of the time in under 1 of 100. A busy peer can still fail a run if it is over
-//! twenty times slower for a while, or if this machine does not do the check.
+//! A flaky test is mistaken for a difference between machines if it passes the check and fails both
+//! repeats. That happens in 1 of 8 failures on peers if the test fails half of the time, and in under 1
+//! of 100 if it fails a tenth of the time. Timeouts on a busy peer can still fail a run if the peer is
+//! temporarily over twenty times slower than this machine, or if this machine does not do the check.
 
 use std::time::Instant;
 
@@ -79,12 +80,12 @@ pub(super) struct PendingCrossCheck {
     pub(super) cause: CauseKey,
     /// Whether it is queued for a [routine](super::backlog) check.
     pub(super) is_routine: bool,
-    /// The check, followed by the repeats.
+    /// The results after the original one: first the check, then the repeats.
     later: Vec<AttemptResult>,
 }
 
 impl PendingCrossCheck {
-    /// Whether the check counts instead of the original result, if the cross-check ends with this finding.
+    /// Whether the check's result replaces the original result, if the cross-check ends with `finding`.
     fn does_check_count(&self, finding: Option<CrossCheckFinding>) -> bool {
         self.later.first().is_some_and(|check| match finding {
             None | Some(Reproduced | Overruled) => true,
@@ -115,7 +116,8 @@ impl SchedulerCore {
             self.accept_unchecked(index, attempt, attempt_history, effects);
             return;
         }
-        // Last run's failures start first, so a healthy peer may fail many tests before it can pass one.
+        // Tests that failed in the previous run start first, so a healthy peer may fail many of them
+        // before its first pass. Don't mark the peer as failing because of those tests.
         if !attempt
             .ending
             .case()
@@ -197,7 +199,7 @@ impl SchedulerCore {
             );
             return;
         };
-        // Skips and confinement errors are normal on a healthy peer, and say nothing about its other results.
+        // Skips and confinement errors are normal on a healthy peer, so they don't count against the peer's health.
         if finding == Some(Overruled) && pending.stage == CrossCheckStage::Local {
             effects.extend(self.health.confinement_notice(&pending.original));
         } else if finding == Some(Overruled) {
@@ -266,7 +268,7 @@ impl SchedulerCore {
         self.accept_attempt(index, attempt, attempt_history, effects);
     }
 
-    /// Lets an unexpected result stand that neither this machine nor another peer can check.
+    /// Accepts an unexpected result without a check, because neither this machine nor another peer can check it.
     fn accept_unchecked(
         &mut self,
         index: TestIndex,
@@ -388,7 +390,7 @@ impl SchedulerCore {
         is_stalled: bool,
         effects: &mut Vec<Effect>,
     ) {
-        // Routine checks can be many, and only lack a machine if this one is lost.
+        // Routine checks can be numerous and always run locally, so skip them unless the local executor is gone.
         let tests = if self.executors.local().is_some() {
             Vec::from_iter(self.requeued.queued_checks(None))
         } else {
@@ -419,7 +421,8 @@ impl SchedulerCore {
                 // The result was waiting for a peer that never worked, so no check was prevented.
                 true
             } else if is_checked_here && !self.has_refused(reporter, &test.attempt_history) {
-                // The peer has left before its repeats, which must not change the verdict of a deterministic test.
+                // The test had the expected result locally, and the peer left before repeating it. Use the local
+                // result, so that losing a peer cannot change the verdict of a deterministic test.
                 if let Some((held, attempt_history)) = self.requeued.remove_cross_check(index) {
                     self.end_cross_check(index, held, Some(Overruled), attempt_history, effects);
                 }

@@ -9,7 +9,7 @@ use super::requeue::QueueSection;
 const PEERS_AT_A_TIME: usize = 4;
 /// The number of slots assumed for a peer that has not joined.
 pub const ASSUMED_SLOTS: usize = 16;
-/// A run that keeps the local slots busy for this long gains from peers.
+/// Peers speed up a run whose tests would keep all local slots busy for at least this long.
 const LONG_RUN: Duration = Duration::from_secs(3);
 
 impl SchedulerCore {

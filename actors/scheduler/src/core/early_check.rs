@@ -1,17 +1,17 @@
 //! Starts the [check](super::cross_check) of a test that seems to hang on a peer, so that the hang costs one
 //! timeout instead of two.
 //!
-//! An early check only starts in an idle local slot, and then runs to its end, because a killed test may
-//! leave files in the checkout. It stays out of the run's events until it becomes the test's next attempt,
-//! which is usually when the peer has answered.
+//! An early check only starts in an idle local slot. It then runs to completion, because killing a test
+//! may leave files in the checkout. Its events are held back until it becomes the test's next attempt,
+//! which is usually when the peer reports its result.
 //!
-//! A check starts early once the peer has taken twice the test's recorded duration and a tenth of
-//! its timeout. There is none without a recorded duration, or for serial, HEAVY or grouped tests
-//! and expected timeouts.
+//! An early check starts once the test has run on the peer for at least twice its recorded duration and
+//! at least a tenth of its timeout. Tests without a recorded duration, serial, HEAVY and grouped tests,
+//! and tests that are expected to time out are never checked early.
 //!
-//! If the check is long and has the expected result, that counts at once. Otherwise the peer's
-//! result is awaited, so that the check cannot hide a hang. A failure here counts even if the peer
-//! passes.
+//! If the check has the expected result, but took so long that the test could time out on a busy peer,
+//! that result is accepted immediately. Otherwise the scheduler waits for the peer's result, so that
+//! the check cannot hide a hang. If the check fails, the test fails even if it passes on the peer.
 
 use std::time::{Duration, Instant};
 
@@ -110,8 +110,10 @@ impl SchedulerCore {
         self.early_checks.insert(index, check);
     }
 
-    /// Keeps the result of an early check until the peer's arrives. A long test's expected result counts at
-    /// once, because its timeout on the peer would be ignored. So does a failure in a run that is stopping.
+    /// Stores the result of an early check until the peer's result arrives.
+    ///
+    /// Two kinds of result are accepted immediately: the expected result of a long test, because a
+    /// timeout on the peer would be overruled anyway, and a failure while the run is stopping.
     pub(super) fn on_early_check_answer(
         &mut self,
         index: TestIndex,
@@ -139,8 +141,8 @@ impl SchedulerCore {
         }
     }
 
-    /// Makes a test's early check its next attempt, if it is queued for one. Call this once the test's lease
-    /// on the peer has ended.
+    /// Turns a test's early check into its next attempt, if the test is queued for another attempt.
+    /// Call this once the test's lease on the peer has ended.
     pub(super) fn resolve_early_check(&mut self, index: TestIndex, effects: &mut Vec<Effect>) {
         let (Some(check), Some(id), Some(section)) = (
             self.early_checks.remove(&index),
@@ -164,7 +166,8 @@ impl SchedulerCore {
         }
     }
 
-    /// Counts the early checks that have failed, because the run stops without their peers' results.
+    /// Accepts the results of failed early checks, because the run is stopping and won't wait for the
+    /// peers' results.
     pub(super) fn count_failed_early_checks(&mut self, effects: &mut Vec<Effect>) {
         let mut failed = Vec::new();
         for (&index, check) in &self.early_checks {
@@ -181,7 +184,7 @@ impl SchedulerCore {
         }
     }
 
-    /// Takes a test from its peer, so that its finished early check becomes its first result.
+    /// Withdraws a test from its peer, and uses its finished early check as the test's first result.
     fn count_early_check(&mut self, index: TestIndex, watched: LeaseId, effects: &mut Vec<Effect>) {
         self.withdraw(watched);
         effects.push(Effect::Tell(AggregatorMsg::Left(self.table.id(index))));

@@ -262,8 +262,8 @@ impl ExecutorState {
     /// Whether the executor can accept a check or a repeat now. The rest stay queued for whichever
     /// machine has room first.
     pub(super) fn has_room_for_cross_check(&self) -> bool {
-        // While it has other tests, this machine queues a second round, so that its slots go from one check to
-        // the next instead of starting those in between.
+        // While this machine also has ordinary tests leased, allow two checks per slot. A slot that finishes a
+        // check then finds the next one already queued, instead of starting an ordinary test.
         let rounds = 1 + usize::from(self.is_local() && self.live() > self.cross_checks);
         self.has_room() && self.cross_checks < rounds * self.slots()
     }
@@ -299,7 +299,7 @@ impl ExecutorState {
         self.live() / self.slots()
     }
 
-    /// Returns the number of live leases.
+    /// Returns the number of outstanding leases that have not been withdrawn.
     pub(super) fn live(&self) -> usize {
         self.leased.saturating_sub(self.withdrawn)
     }

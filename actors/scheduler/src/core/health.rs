@@ -114,7 +114,8 @@ impl MachineHealth {
         ))
     }
 
-    /// Returns the notice for a peer's first failure that counts without a check, because the other peers are full.
+    /// Returns a notice, once per peer, that its failures are accepted unchecked because the other
+    /// peers have no free slots.
     pub(super) fn unchecked_notice(&mut self, place: &ExecutionPlace) -> Option<Effect> {
         if std::mem::replace(&mut self.record_mut(place).has_unchecked_notice, true) {
             return None;

@@ -4,18 +4,17 @@
 //! this machine, as it would without peers. If it cannot, it gets one more attempt with a peer to
 //! itself, which clears the tests that only ran beside the culprit.
 //!
-//! **An idle slot doesn't wait for a silent peer.** After three seconds of silence, the run gives
-//! up on a peer if an idle local slot could do its work, or none remains. The peer can rejoin.
-//! Otherwise, and for workers, the limit is ten seconds.
+//! **An idle local slot doesn't wait for a silent peer.** If a local slot is idle, the run drops a peer
+//! after three seconds of silence, provided that this machine can run the peer's tests or the peer has
+//! none left. The peer can rejoin. In all other cases, and for workers, the timeout is ten seconds.
 //!
-//! - While all local slots are busy, a silent peer blocks the group of its test for ten seconds. If
-//!   that group is the longest part of the run, this exceeds the promise in
-//!   docs/design/cross-checks.md.
-//! - TCP's retransmissions can stretch an outage of two seconds into three of silence, which may
-//!   restart a long test.
+//! - While all local slots are busy, a silent peer that holds a grouped test blocks that group for ten seconds. If
+//!   the group is the run's critical path, this exceeds the overhead limit in docs/design/cross-checks.md.
+//! - TCP's retransmissions can turn a two-second outage into three seconds of silence, so the peer may
+//!   be dropped and a long test restarted.
 //!
-//! Peers that go down together count as one loss. So do peers that a test takes down before they
-//! can report its start, which takes about 60 ms.
+//! If several peers go down at the same time, a test counts them as one loss. The same applies if the
+//! test itself takes the peers down before they report that it has started, which takes about 60 ms.
 
 use std::time::Instant;
 

@@ -8,10 +8,10 @@
 //! A peer may take any time to start a test, because of other clients, a permit or a setup. So this
 //! machine relies on no estimate, and takes back any test that a peer has not started in time.
 //!
-//! An idle local slot waits 0.3 seconds for a peer to start a test, whose setup there continues.
-//! HEAVY, grouped and long tests come back even while other tests remain, since starting them last
-//! would prolong the run. If a peer has started a test but not reported that yet, the test may
-//! still be moved, and the peer's result is ignored.
+//! An idle local slot takes back a test that a peer has not started within 0.3 seconds. Any setup for
+//! the test continues on the peer. HEAVY, grouped and long tests are taken back even while this machine
+//! has other tests to run, since starting them last would prolong the run. A test may also be moved if
+//! the peer has started it but not yet reported the start. The peer's result is then ignored.
 
 use std::collections::{BTreeMap, BinaryHeap};
 use std::time::{Duration, Instant};

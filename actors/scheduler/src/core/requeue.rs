@@ -51,7 +51,7 @@ impl RequeueReason {
         }
     }
 
-    /// Returns the executor whose result needs a doubtful check, if that is the reason.
+    /// Returns the executor that reported the result, if the test is queued for a doubtful check.
     fn checked_executor(&self) -> Option<ExecutorId> {
         match self {
             Self::CrossCheck(held) if held.stage != CrossCheckStage::Repeat && !held.is_routine => {
@@ -84,8 +84,8 @@ pub(super) struct RequeuedTest {
     position: Position,
 }
 
-/// The sort key within a section. Routine checks go last, by their cause. Reruns start longest first, and the
-/// rest in order of arrival.
+/// The sort key within a queue section. Routine checks sort last, grouped by cause. Reruns sort longest
+/// first, and all other tests in order of arrival.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Position {
     routine_cause: Option<CauseKey>,
@@ -185,7 +185,7 @@ impl RequeuedTests {
         Some(&mut self.open.get_mut(&index)?.attempt_history)
     }
 
-    /// Returns the cross-check of an open test, if that is its reason.
+    /// Returns the pending cross-check of a test, if the test was requeued for one.
     pub(super) fn cross_check(&self, index: TestIndex) -> Option<&PendingCrossCheck> {
         match &self.get(index)?.reason {
             RequeueReason::CrossCheck(held) => Some(held),
@@ -223,7 +223,8 @@ impl RequeuedTests {
         self.queue[section as usize].values().copied()
     }
 
-    /// Returns the queued routine checks of a cause. Without one, returns the doubtful checks and the repeats.
+    /// Returns the queued routine checks for `routine_cause`. With `None`, returns the doubtful checks
+    /// and the repeats.
     pub(super) fn queued_checks(
         &self,
         routine_cause: Option<CauseKey>,
@@ -295,7 +296,8 @@ impl SchedulerCore {
     ) -> bool {
         let start = self.requeued.skip_refused(id, section);
         let queued = self.requeued.queue[section as usize].range((start, Unbounded));
-        // Routine checks can be many, and none is for a peer.
+        // Routine checks sort last, can be numerous and only run locally, so a peer's search stops at
+        // the first one.
         let is_local = self.executors.is_local(id);
         let next = queued
             .take_while(|(position, _)| is_local || position.routine_cause.is_none())
@@ -400,7 +402,7 @@ impl SchedulerCore {
         }
         if let RequeueReason::CrossCheck(held) = reason {
             if self.stop_state.has_begun() && held.original.only_counts_locally() {
-                // The test is reported as not run.
+                // The peer's result needed local confirmation, so discard it. The test is reported as not run.
                 return;
             }
             let finding = (!held.original.as_expected()).then_some(CrossCheckFinding::Unconfirmed);

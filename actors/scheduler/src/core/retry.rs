@@ -91,7 +91,7 @@ impl SchedulerCore {
         if *reason == RequeueReason::Solo {
             effects.extend(solo_notice(&attempt));
         }
-        // A failed rerun makes up for a cross-check that was cut short or left out.
+        // A failed rerun confirms a failure whose cross-check was interrupted or skipped.
         if let Some(check) = &mut attempt_history.cross_check
             && matches!(
                 check.finding,
@@ -163,7 +163,8 @@ impl SchedulerCore {
             let text = format!("no more reruns: {unexpected} tests failed (--rerun-failures-max)");
             effects.push(Effect::notice(text));
             for index in self.requeued.open(QueueSection::Reruns) {
-                // A test that is killed here may leave files in the checkout.
+                // Let reruns that have started on this machine finish, because killing a test may leave
+                // files in the checkout.
                 let lease = self
                     .requeued
                     .get(index)

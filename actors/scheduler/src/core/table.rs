@@ -124,7 +124,7 @@ impl TestStateTable {
         self.enqueue(index);
     }
 
-    /// Queues a test again that has left its queue, now for this machine only.
+    /// Puts a dequeued test back in the queue, and restricts it to this machine.
     pub(super) fn keep_local(&mut self, index: TestIndex) {
         self.local.insert(index);
         self.enqueue(index);
@@ -364,9 +364,9 @@ impl TestStateTable {
     }
 }
 
-/// Restrictions on what may run concurrently with a test. Only a few HEAVY tests run at a time per
-/// machine, only one serial test per network namespace, and only one test of a group in the whole
-/// run. An ALONE test has its executor to itself. A test's suite and build may also restrict which executors can run it.
+/// Restrictions on what may run concurrently with a test. Only a few HEAVY tests run at a time per machine, only
+/// one serial test per network namespace, and only one test of a group in the whole run. An ALONE test has its
+/// executor to itself. A test's suite and build may also restrict which executors can run it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ConcurrencyConstraint {
     pub(super) heavy: bool,

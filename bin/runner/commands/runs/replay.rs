@@ -247,8 +247,8 @@ struct AnalysisFiles<'a> {
 }
 
 impl AnalysisFiles<'_> {
-    /// Writes the reports, or says why they are missing. The job summary starts with the comparison, so this must
-    /// come before the other reporters finish.
+    /// Writes the reports, or prints why they could not be created. Call this before the other
+    /// reporters finish, because the comparison must come first in GitHub's job summary.
     fn write(&self, reports: Result<AnalysisReports, RecordError>, end: &RunEnd) {
         let AnalysisReports { page, comparison } = match reports {
             Ok(reports) => reports,
@@ -327,7 +327,8 @@ fn reporters<'a>(
         reporters.add_matrix(matrix);
     }
     let mut rerun = reader.info().rerun.clone();
-    // The recorded command opens the page of the last run in the store, which a file is not.
+    // The recorded command opens the HTML page of the store's latest run. Omit it when replaying a log
+    // file, which is not in the store.
     if let Some(rerun) = &mut rerun
         && reader.number().is_none()
     {

@@ -174,7 +174,7 @@ pub fn older_changes(
     ))
 }
 
-/// Whether the history can be read, and has never heard of a test.
+/// Whether the history is readable and has no entry for the test.
 pub fn is_unknown_to_history(store: &RecordStore, test: &TestQuery) -> bool {
     let Ok(Some(history)) = HistoryReader::open(&store.history()) else {
         return false;
@@ -212,7 +212,8 @@ fn deciding_options(run: &EventLogReader) -> BTreeSet<String> {
     for (name, value) in groups.into_iter().flatten() {
         let chooses_build =
             |option: &DeclaredOption| option.rule.chooses_build && option.key() == *name;
-        // Only results of the same build and variant are compared.
+        // Omit the options that select the build or variant, because only results of the same build and
+        // variant are compared anyway.
         if name != "variants" && !declared.iter().any(chooses_build) {
             options.insert(command_line(args_for_option(name, value, None)));
         }

@@ -1,8 +1,8 @@
 //! Runs one of V8's unit tests in its program's [fork server](flotilla_messages::fork_server), and
 //! decides whether to accept the result.
 //!
-//! Only an expected pass is accepted. Any other test runs again in a new process, which has our
-//! output limits and stack traces, and the command that the report prints.
+//! Only an expected pass is accepted. After any other result, the test runs again in a new process,
+//! where our output limits and stack traces apply, and whose command is the one that the report prints.
 
 use flotilla_messages::fork_server::ForkRequest;
 use flotilla_messages::port::work::JudgedRun;
@@ -15,11 +15,11 @@ use super::process::until_judged;
 use crate::executor::{JudgedResult, LeaseResult};
 use crate::pool::persistent::SlotProcess;
 
-/// The number of idle servers that a pool keeps, besides two for each slot. Each variant needs its own
-/// servers, V8 has eight for its unit tests, and consecutive tests differ in their variant.
+/// The number of idle servers that a pool keeps, in addition to two per slot. Each variant needs its
+/// own servers, V8 runs its unit tests in eight variants, and consecutive tests use different variants.
 const SPARE_SERVERS: usize = 16;
 
-/// What came of asking a server to run a test.
+/// The result of running a test in a fork server.
 enum ServerResult {
     Passed(JudgedRun),
     /// The server reported a failure, or timed out although it had answered before.
@@ -49,7 +49,8 @@ impl RunningAttempt<'_> {
         {
             match served {
                 ServerResult::Failed(run) => cold.run.persistent_attempt = Some(Box::new(run)),
-                // The test is fine, so the next one would probably wait for a server in vain too.
+                // The test works in a new process, so the server is at fault. Disable fork servers, or
+                // later tests would probably wait for one in vain too.
                 ServerResult::NeverAnswered => self.shared_state.unit_test_servers.kill_all(),
                 ServerResult::Passed(_) | ServerResult::Inconclusive => {}
             }
@@ -104,7 +105,8 @@ impl RunningAttempt<'_> {
             match servers.with(slot, existing, &settings.launcher, launch, self.switch, run) {
                 Some(Ok(Some(judged))) => judged,
                 Some(Err(PersistentProcessError::TimedOut(mut output))) if has_answered => {
-                    // The streams are the server's own. The test's output is lost with the server.
+                    // The captured streams belong to the server, not the test, so discard them. The
+                    // test's output is lost when the server is killed.
                     output.stdout = CapturedStream::default();
                     output.stderr = CapturedStream::default();
                     (
@@ -132,7 +134,7 @@ impl RunningAttempt<'_> {
             return ServerResult::Inconclusive;
         }
         let mut run = self.evidence(case).complete(output, judgement);
-        // The report shows this run with a command that starts a new process.
+        // The report shows this attempt with the command for a new process, so note that it ran in the fork server.
         match &mut run.judgement.why {
             Some(why) => why.message += " (in the fork server)",
             None => run.judgement.why = Some("failed in the fork server".into()),

@@ -39,7 +39,7 @@ fn a_second_verdict_is_a_bug_that_release_builds_ignore() {
 }
 
 #[test]
-fn alone_tests_run_here_one_by_one_after_the_others() {
+fn alone_tests_run_locally_one_by_one_after_the_others() {
     let mut run = Run::new();
     run.join(HERE, 4);
     run.find([alone([100, 101]), plain([1])].concat());

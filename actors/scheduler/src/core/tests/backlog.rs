@@ -24,7 +24,7 @@ fn bob_is_busy(options: SchedulerOptions) -> Run {
     run
 }
 
-/// Returns a run in which bob has passed test 0, and this machine has reproduced its next four failures.
+/// Returns a run in which bob has passed test 0, and this machine has reproduced bob's next four failures.
 fn with_allowance(options: SchedulerOptions) -> Run {
     let mut run = bob_is_busy(options);
     run.pass(BOB);
@@ -35,7 +35,7 @@ fn with_allowance(options: SchedulerOptions) -> Run {
     run
 }
 
-/// Lets an executor fail this many tests, and returns how many failures then went unchecked.
+/// Fails the executor's `count` oldest tests with `message`, and returns how many failures were accepted unchecked.
 fn fail(run: &mut Run, executor: ExecutorId, message: &str, count: usize) -> usize {
     let verdicts = (0..count).flat_map(|_| run.end_oldest(executor, failure(message)).verdicts());
     verdicts
@@ -44,7 +44,7 @@ fn fail(run: &mut Run, executor: ExecutorId, message: &str, count: usize) -> usi
 }
 
 #[test]
-fn each_check_from_the_fourth_on_covers_as_many_failures_as_the_streak_is_long() {
+fn the_allowance_equals_the_streak_after_four_reproduced_failures() {
     let mut run = bob_is_busy(SchedulerOptions::default());
     run.pass(BOB);
     assert_eq!(fail(&mut run, BOB, COMMON, 30), 0);
@@ -53,7 +53,7 @@ fn each_check_from_the_fourth_on_covers_as_many_failures_as_the_streak_is_long()
 }
 
 #[test]
-fn failures_that_the_last_run_had_too_do_not_put_a_peer_in_doubt_before_its_first_pass() {
+fn failures_known_from_the_last_run_do_not_mark_a_peer_as_failing() {
     for (failed_last, expected) in [(true, 4), (false, 0)] {
         let mut run = bob_is_busy(SchedulerOptions {
             failed_last: Box::new(move |_| failed_last),
@@ -65,14 +65,14 @@ fn failures_that_the_last_run_had_too_do_not_put_a_peer_in_doubt_before_its_firs
 }
 
 #[test]
-fn a_peer_that_fails_a_test_which_has_been_fixed_is_still_in_doubt() {
+fn a_peer_is_marked_as_failing_if_it_fails_a_test_that_has_been_fixed() {
     let mut run = bob_is_busy(SchedulerOptions {
         failed_last: Box::new(|_| true),
         ..SchedulerOptions::default()
     });
     fail(&mut run, BOB, COMMON, 40);
     run.pass(HERE);
-    // Both repeats fail, which makes this a difference.
+    // Bob fails both repeats of the test that passed locally, so the cross-check overrules bob's failure.
     fail(&mut run, BOB, COMMON, 2);
     assert_eq!(fail(&mut run, HERE, COMMON, 8), 0);
 }
@@ -105,7 +105,7 @@ fn a_check_that_passes_or_has_another_cause_ends_the_allowance() {
 }
 
 #[test]
-fn the_failures_of_a_peer_wait_until_it_has_passed_a_test() {
+fn no_check_is_skipped_until_the_peer_has_passed_a_test() {
     let mut run = bob_is_busy(SchedulerOptions::default());
     fail(&mut run, BOB, COMMON, 20);
     assert_eq!(fail(&mut run, HERE, COMMON, 5), 0);
@@ -113,7 +113,7 @@ fn the_failures_of_a_peer_wait_until_it_has_passed_a_test() {
 }
 
 #[test]
-fn every_failure_is_checked_for_a_list_or_a_baseline() {
+fn the_local_policy_checks_every_failure() {
     let mut run = with_allowance(SchedulerOptions {
         check_policy: CrossCheckPolicy::Local,
         ..SchedulerOptions::default()
@@ -125,7 +125,7 @@ fn every_failure_is_checked_for_a_list_or_a_baseline() {
 }
 
 #[test]
-fn doubtful_failures_go_first_and_no_peer_checks() {
+fn doubtful_failures_are_checked_first_and_never_by_a_peer() {
     let mut run = with_allowance(SchedulerOptions::default());
     run.join(ADA, 3);
     run.find(plain([40]));
@@ -164,7 +164,7 @@ fn unchecked_failures_count_towards_the_limit() {
     assert_eq!(fail(&mut run, BOB, COMMON, 3), 2);
     assert_eq!(run.all.stops_after_failures(), Some(6));
 
-    // An allowance that is larger than the rest of the limit does not exceed it.
+    // The run stops exactly at the failure limit, even if the allowance would cover more failures.
     let mut run = bob_is_busy(SchedulerOptions {
         failure_limit: failure_limit(6),
         ..SchedulerOptions::default()
@@ -176,7 +176,7 @@ fn unchecked_failures_count_towards_the_limit() {
 }
 
 #[test]
-fn an_unchecked_failure_is_retried_here() {
+fn an_unchecked_failure_is_retried_locally() {
     for (outcome, verdict) in [
         (Fail, failed(6).found(Reproduced)),
         (Pass, passed(6).found(NotChecked)),

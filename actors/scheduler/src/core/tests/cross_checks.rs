@@ -161,7 +161,7 @@ fn recorded(outcome: Outcome, listed: Outcome) -> Box<JudgedResult> {
 }
 
 #[test]
-fn a_test_that_was_not_sent_has_its_first_attempt_here() {
+fn a_test_that_was_not_sent_to_its_peer_runs_locally_as_its_first_attempt() {
     let mut run = Run::new();
     run.join(HERE, 1);
     run.find(plain([1]));
@@ -174,7 +174,7 @@ fn a_test_that_was_not_sent_has_its_first_attempt_here() {
 }
 
 #[test]
-fn a_result_that_only_counts_here_is_not_run_if_the_run_stops_first() {
+fn a_test_awaiting_local_confirmation_is_reported_as_not_run_if_the_run_stops() {
     for result in [recorded(Fail, Fail), judged(Skip, 10)] {
         let mut run = checked_here();
         run.end_oldest(BOB, result);

@@ -69,7 +69,7 @@ fn the_usual_rule_applies_whichever_result_arrives_first() {
 }
 
 #[test]
-fn a_check_needs_twice_a_recorded_duration() {
+fn an_early_check_starts_after_twice_the_recorded_duration() {
     let mut run = bob_runs(SchedulerOptions::default(), plain([1]));
     assert_eq!(run.wait(9 * DELAY).given(), []);
     let mut run = bob_runs(recorded(10), plain([1]));
@@ -78,7 +78,7 @@ fn a_check_needs_twice_a_recorded_duration() {
 }
 
 #[test]
-fn only_a_long_tests_expected_result_counts_at_once() {
+fn an_early_check_is_accepted_immediately_only_if_it_is_long_and_as_expected() {
     for (outcome, millis, counts) in [(Pass, 3000, true), (Pass, 2999, false), (Fail, 3000, false)]
     {
         let mut run = checking();
@@ -112,7 +112,7 @@ fn the_check_of_a_lost_peers_test_becomes_its_attempt() {
 }
 
 #[test]
-fn a_check_keeps_its_slot_from_other_work_and_from_guests() {
+fn an_early_check_keeps_its_local_slot_reserved() {
     let mut run = bob_runs(recorded(1), plain([1, 2]));
     assert_eq!(run.wait(DELAY).given(), [(HERE, 1, 2)]);
     assert_eq!(run.core.local_slots_wanted(), Some(1));

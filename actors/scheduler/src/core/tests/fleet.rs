@@ -121,7 +121,8 @@ impl History {
             let key = history_key(&fake::case(CaseId(test), &["true"]).id);
             recorded.insert(key, Duration::from_millis(millis));
         }
-        // Entries have other keys, so these durations only time early checks, and don't change the order.
+        // These keys come from the test cases and don't match the entries' history keys. The durations
+        // therefore determine when early checks start, but don't affect the order of tests.
         let options = SchedulerOptions {
             expected_duration: Box::new(move |key| recorded.get(&key).copied()),
             ..options
@@ -539,7 +540,8 @@ fn a_broken_machine_causes_no_false_failure() {
     (0..25).for_each(check_broken_machines);
 }
 
-/// The healthy tests fail on peers with the same cause as the real failures, which is the worst case.
+/// Simulates the worst case for unchecked failures: healthy tests fail on all peers with the same cause
+/// as the real failures.
 fn check_shared_defect(seed: u64) {
     for check_policy in [CrossCheckPolicy::On, CrossCheckPolicy::Local] {
         let dice = &mut Rng::with_seed(seed);
@@ -565,7 +567,7 @@ fn check_shared_defect(seed: u64) {
 }
 
 #[test]
-fn a_defect_of_all_peers_causes_no_checked_failure() {
+fn a_defect_shared_by_all_peers_only_affects_unchecked_verdicts() {
     (0..25).for_each(check_shared_defect);
 }
 
@@ -585,7 +587,7 @@ fn flaky_failures_are_reported_as_often_as_in_a_local_run() {
         let flaky = run.verdicts.iter().filter(|(test, _)| *test % 2 == 1);
         flaky.filter(|(_, attempt)| !attempt.is_pass()).count()
     });
-    // The expected number is 500, with a standard deviation of 22.
+    // Each run is expected to report 500 flaky failures, with a standard deviation of 22.
     assert!(
         alone.abs_diff(shared) < 90,
         "{alone} alone, and {shared} with peers"

@@ -133,7 +133,7 @@ fn too_many_failures_are_not_run_again_not_even_those_that_waited() {
 }
 
 #[test]
-fn a_retry_that_is_running_here_finishes_after_too_many_failures() {
+fn a_running_local_retry_finishes_despite_too_many_failures() {
     let mut run = Run::with(SchedulerOptions {
         reruns: RerunPolicy {
             max_tests: 1,
