@@ -27,7 +27,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_mins(1);
 pub struct RunHistory {
     writer: HistoryWriter,
     repeats: RepeatSettings,
-    /// The caller's `TZ`.
+    /// The value of the caller's `TZ` environment variable.
     zone: Option<String>,
     store: RecordStore,
     /// The cache directory, if this run adds a history to it. Only such runs make it grow without
@@ -39,7 +39,8 @@ impl RunHistory {
     /// Starts loading the history in the background. Returns `None` if there is nowhere to store
     /// it, or if its thread cannot be spawned. `rerun` is what `--rerun-failed` has selected.
     ///
-    /// The selection must be final, unless it [has a whole suite](BuildMatrix::has_whole_suite).
+    /// For a small selection, only the results of the selected tests are loaded. The selection must therefore
+    /// be final, unless it [includes a whole suite](BuildMatrix::has_whole_suite).
     pub fn open(
         build_matrix: &BuildMatrix,
         request: &RunRequest,
@@ -138,7 +139,7 @@ impl RunHistory {
     }
 }
 
-/// Describes a run that starts now.
+/// Returns the history's entry for a run that starts now: its id, its rerun command and its working directory.
 pub(crate) fn ordinary_run(request: &RunRequest) -> OrdinaryRun {
     let dir = request.environment.here.clone().unwrap_or_default();
     OrdinaryRun {
@@ -187,7 +188,8 @@ pub fn build_histories(
         .collect()
 }
 
-/// Returns the history of these builds together. Only files of formats 1 and 2 have results there for more than one.
+/// Returns the location of the history at [`file_path`]. For several builds, that is a file in their parent
+/// directory, which only contains results if it was written in history format 1 or 2.
 pub fn joint_history(
     descriptions: &[TreeDescription],
     request: &RunRequest,
@@ -199,9 +201,10 @@ pub fn joint_history(
     })
 }
 
-/// Returns the path of the history file. It is in the build directory, because results from one
-/// build do not apply to another. The records of several builds are beside such a path in their parent directory. A tree
-/// without a build is never written to, so its history is in the user's cache directory.
+/// Returns the path of the history file. It is in the build directory, because results from one build do not
+/// apply to another. For a run of several builds, the path is in their parent directory, and the run's record
+/// is stored beside it. A tree without a build is never written to, so its history is in the user's cache
+/// directory.
 pub fn file_path(descriptions: &[TreeDescription], request: &RunRequest) -> Option<PathBuf> {
     let build = match descriptions {
         [one] => one.build_dir.as_deref(),

@@ -1,4 +1,4 @@
-//! Reads what `--rerun-failed` runs from the history, or from a run's record.
+//! Finds the tests for `--rerun-failed` in the history, or in a run's record.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -20,7 +20,8 @@ use crate::request::{RedRun, RerunSelection, RunRequest};
 /// Returns the tests whose last result in the request's configurations is failed, flaky or not reached.
 ///
 /// # Errors
-/// The history cannot be read, or none of the `suites` has ever run. If that is empty, any suite will do.
+/// Fails if the history cannot be read, or if none of the `suites` has run in these configurations. If
+/// `suites` is empty, a run of any suite is enough.
 pub fn in_history(
     descriptions: &[TreeDescription],
     suites: &[&str],
@@ -39,7 +40,8 @@ pub fn in_history(
         stored.extend(HistoryReader::open(&build.path)?.map(|reader| (build, reader)));
     }
 
-    // The history gets a run's latest failures after a delay, and the tests that it never reached at its end.
+    // A run writes failures to the history with a delay, and the tests that it did not reach only when it
+    // ends. If the run was killed, the history may lack both, so read them from the run's record.
     if let Some((started, mut killed)) = killed_run(descriptions, request) {
         let is_outdated = |id: &String| {
             stored.iter().any(|(build, reader)| {
@@ -107,7 +109,8 @@ pub fn in_history(
     })
 }
 
-/// Whether a test in the joint history of several builds has run in its own build since.
+/// Whether `test`, a result from the joint history of several builds, is superseded by a result in the
+/// history of the test's own build.
 fn has_later_result(
     test: &OutstandingTest,
     stored: &[(&BuildHistory, HistoryReader)],
@@ -120,8 +123,9 @@ fn has_later_result(
     Ok(false)
 }
 
-/// Returns the failures of the checkout's last run without `--rerun-failed`, which may have tested other builds.
-/// They are only selected if the request [takes them over](RedRun::is_taken_over).
+/// Returns the failures of the checkout's last run without `--rerun-failed`, which may have tested other
+/// builds. The failures are always listed in `last_run`, but are only selected for the rerun if that run had
+/// [the same rerun command](RedRun::is_taken_over) as the request.
 fn last_ordinary_run(
     builds: &[BuildHistory],
     request: &RunRequest,
@@ -132,7 +136,7 @@ fn last_ordinary_run(
         match LastRun::read(&path) {
             Ok(last) => runs.extend(last.map(|last| (path, last))),
             Err(error) if own.contains(&path) => return Err(error),
-            // An abandoned build must not break every rerun.
+            // An unreadable history in an unrelated build directory must not make every rerun fail.
             Err(error) => log::info!("ignoring the history of another build: {error}"),
         }
     }
@@ -167,7 +171,8 @@ fn last_ordinary_run(
         {
             if is_same_command {
                 red.is_taken_over = true;
-                // The settings may now choose other builds.
+                // The settings may have changed since that run. If the failure's build is not among the
+                // selected builds, rerun the test in all of them.
                 for build in same_build.map_or(builds, std::slice::from_ref) {
                     red.here.insert(build.id_in_run(&id));
                     selection
@@ -186,8 +191,11 @@ fn last_ordinary_run(
     Ok(selection)
 }
 
-/// If the last run without `--rerun-failed` was killed, and had the request's configuration or command, returns when it
-/// started, in seconds since 1970, and what its record has to rerun. Runs in progress and unreadable records are ignored.
+/// Returns the start time (in Unix seconds) and the tests to rerun of the last run without `--rerun-failed`,
+/// if that run was killed.
+///
+/// Returns `None` unless that run has the same configuration or rerun command as the request. Runs in
+/// progress and unreadable records are ignored.
 fn killed_run(
     descriptions: &[TreeDescription],
     request: &RunRequest,
@@ -210,7 +218,8 @@ fn killed_run(
     (reader.state() == RunState::Cut).then_some((started, tests))
 }
 
-/// Returns where a checkout may have histories: in the cache, and in the builds in `out` and `out.gn`.
+/// Returns the paths at which a checkout may have history files: in the cache, and in the builds under `out`
+/// and `out.gn`.
 fn usual_history_files(request: &RunRequest) -> BTreeSet<PathBuf> {
     let mut files = BTreeSet::from_iter(history::file_path_in_cache(request));
     if request.test_target.layout != TreeLayout::Plain {
@@ -282,7 +291,8 @@ fn read_record(reader: &mut EventLogReader) -> Result<RerunSelection, RecordErro
                 }
             }
             EventKind::RunFinished(end) => {
-                // The last lines of a log have the ids of the tests that did not run.
+                // The end of a log lists the stable ids of the tests that did not run. Use those ids rather
+                // than deriving them from the tests' names below.
                 in_flight.retain(|test| cases.stable_id(*test).is_none());
                 last.unrun
                     .extend(end.not_run.iter().filter_map(|test| cases.stable_id(*test)));

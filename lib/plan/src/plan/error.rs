@@ -134,19 +134,19 @@ pub enum PlanError {
     /// The history cannot be read.
     #[error("cannot read the history: {0}")]
     History(#[from] DatabaseError),
-    /// The history shows nothing to rerun, but runs cannot write to it.
+    /// The history shows nothing to rerun, but it is not writable, so it may lack recent failures.
     #[error("cannot tell whether tests have failed, since their results are not saved: {0}")]
     StaleHistory(#[source] DatabaseError),
     /// No selected suite has run in this configuration.
     #[error("there was no earlier run of {}this configuration ({configuration}){}", clause("", .suites.as_deref(), " in "), alternatives(.others, .last_command.as_deref()))]
     NoRuns {
-        /// The suites that TESTS name, if any.
+        /// The suites that the TESTS arguments specify, if any.
         suites: Option<String>,
         /// The configuration of the request.
         configuration: String,
         /// The other configurations in the history.
         others: Vec<String>,
-        /// How to rerun the last run, if that failed in another configuration.
+        /// The command that reruns the last run's failures, if they occurred in another configuration.
         last_command: Option<String>,
     },
     /// There is nowhere to store run records.
@@ -160,7 +160,8 @@ pub enum PlanError {
         "no test failed in {0}, but it ended early, and its log does not list the tests that did not run"
     )]
     UnknownRest(String),
-    /// No selected test needs a rerun. This is only a failure if tests that might are omitted.
+    /// No selected test needs a rerun. This only counts as a failure if there are omissions: tests that may
+    /// need a rerun, but that this run cannot include.
     #[error("No tests to rerun{}", what_is_left(.0))]
     NothingToRerun(Vec<RunOmission>),
 }
@@ -207,7 +208,7 @@ impl PlanError {
             || matches!(self, Self::NothingToRerun(_))
     }
 
-    /// Whether no suite is selected, although none was left out either.
+    /// Whether the error is that there are no suites to run, and not because any were skipped.
     pub(super) fn has_no_suites(&self) -> bool {
         matches!(self.open_error(), Some(OpenError::NoSuites { why, .. }) if why.is_empty())
     }

@@ -1,8 +1,8 @@
 //! `--fetch`: checks out the commit of test262 that the settings pin.
 //!
-//! Git itself protects local changes, because the checkout is never forced. This module adds the
-//! protection of local commits, and the recovery from an interruption. For the latter, a *journal*
-//! in the repository holds the commit while git writes its files, and is empty otherwise.
+//! The checkout is never forced, so git itself protects uncommitted changes. This module also protects local
+//! commits, and recovers from an interrupted checkout. For recovery, a *journal* file in `.git` contains the
+//! target commit's hash while git updates the working tree, and is empty otherwise.
 
 use std::collections::HashSet;
 use std::fs::{self, File};
@@ -22,7 +22,7 @@ use crate::request::RunRequest;
 
 /// The journal's name in the `.git` directory. The file is also the lock that serializes fetches.
 const JOURNAL: &str = "flotilla-fetch";
-/// The reference to the last commit that was fetched, which tells it from a local commit.
+/// The git ref that points to the last fetched commit, so that this commit is not mistaken for a local one.
 const FETCHED_REF: &str = "refs/flotilla/fetched";
 /// Settings that keep git from starting a process which would outlive the fetch.
 const SETTINGS: [&str; 3] = [
@@ -39,7 +39,7 @@ pub enum FetchError {
         "--fetch needs the keys `test262` and `test262-commit` in runner.toml, and no --test262"
     )]
     NoPin,
-    /// The directory is not one that `--fetch` may change, for this reason.
+    /// `--fetch` must not modify this directory. The string is the reason.
     #[error("{} {}, so it was left alone", .0.display(), .1)]
     Refused(PathBuf, &'static str),
     /// The checked-out commit is on no branch, and was not fetched.
@@ -112,7 +112,7 @@ pub fn fetch_test262(request: &RunRequest) -> Result<(), FetchError> {
     .move_to(commit)
 }
 
-/// Returns why `--fetch` must not change the directory with this real path.
+/// Returns the reason why `--fetch` must not modify `dir`, if there is one. `dir` must be canonical.
 fn why_untouchable(dir: &Path, request: &RunRequest) -> Option<&'static str> {
     let root = &request.test_target.root;
     if dir == root
@@ -159,7 +159,7 @@ impl LockedCheckout<'_> {
             .is_none_or(|any| any.is_empty());
         if is_new {
             self.run(&["init", "--quiet"])?;
-            // Some tests depend on their line ends, which Git for Windows converts by default.
+            // Some tests depend on their line endings, which Git for Windows converts by default.
             self.run(&["config", "core.autocrlf", "false"])?;
         }
         // An interrupted download may have left the commit without some of its files.
@@ -172,7 +172,8 @@ impl LockedCheckout<'_> {
         if !is_new && self.has_local_commits(commit) {
             return Err(FetchError::LocalCommits(self.shown.clone()));
         }
-        // A dry run finds conflicts with local changes, so that a refusal leaves nothing to recover from.
+        // Check for conflicts with local changes before writing the journal. Otherwise the next fetch would
+        // treat a rejected checkout as an interrupted one.
         if self.query(&["rev-parse", "--verify", "HEAD"]).is_some() {
             self.query(&["update-index", "--refresh"]);
             self.run(&[
@@ -188,7 +189,7 @@ impl LockedCheckout<'_> {
         self.check_out(commit)
     }
 
-    /// Downloads a commit. The history of a full clone stays complete.
+    /// Downloads a commit. The fetch is only shallow in a new or shallow repository, so a full clone stays full.
     fn download(&self, commit: &CommitHash, is_new: bool) -> Result<(), FetchError> {
         let remote = match self.query(&["remote", "get-url", "origin"]) {
             Some(_) => "origin",
@@ -196,14 +197,14 @@ impl LockedCheckout<'_> {
         };
         let mut args = vec!["fetch", "--no-tags"];
         if is_new || self.git_file("shallow").exists() {
-            // A fetch that was killed leaves this behind.
+            // A fetch that was killed leaves this lock file behind.
             remove_if_there(&self.git_file("shallow.lock"))?;
             args.push("--depth=1");
         }
         self.run(&[&args[..], &[remote, commit.as_str()]].concat())
     }
 
-    /// Whether checking out `commit` would abandon a commit that exists only here.
+    /// Whether checking out `commit` would leave a local commit unreachable.
     fn has_local_commits(&self, commit: &CommitHash) -> bool {
         let unreachable = self.query(&[
             "rev-list",
@@ -212,14 +213,14 @@ impl LockedCheckout<'_> {
             "--glob=refs/*",
             commit.as_str(),
         ]);
-        // The oldest commits of a shallow clone came from its remote.
+        // The commits in `.git/shallow` were downloaded, so they are not local even if no ref points to them.
         let downloaded = fs::read_to_string(self.git_file("shallow")).unwrap_or_default();
         String::from_utf8_lossy(&unreachable.unwrap_or_default())
             .lines()
             .any(|commit| !downloaded.contains(commit))
     }
 
-    /// Checks out the commit that the journal names, and then empties the journal.
+    /// Checks out `commit`, which must already be in the journal, and then empties the journal.
     fn check_out(&self, commit: &CommitHash) -> Result<(), FetchError> {
         self.run(&[
             "checkout",
@@ -232,8 +233,10 @@ impl LockedCheckout<'_> {
         Ok(self.lock.file().set_len(0)?)
     }
 
-    /// Finishes an interrupted checkout. To git, the files that it had written look like local changes, which it
-    /// only accepts once they are staged. It still refuses to overwrite a file with any other content.
+    /// Finishes an interrupted checkout.
+    ///
+    /// Git sees the files that the interrupted checkout wrote as local changes, so they are staged first. Git
+    /// then accepts the files that match `commit`, and still refuses to overwrite a file with other changes.
     fn recover(&self, commit: &CommitHash) -> Result<(), FetchError> {
         remove_if_there(&self.git_file("index.lock"))?;
         if self.has_local_commits(commit) {
@@ -246,7 +249,7 @@ impl LockedCheckout<'_> {
         let changed = self
             .query(&["ls-files", "-z", "--modified", "--others"])
             .unwrap_or_default();
-        // Git may have created a file without getting to write it.
+        // Git may have been interrupted between creating a file and writing it, so remove such empty files.
         for name in records(&changed).filter(|name| pinned.contains(name)) {
             let file = self.dir.join(os_string(name));
             if file.metadata().is_ok_and(|found| found.len() == 0) {
@@ -265,7 +268,8 @@ impl LockedCheckout<'_> {
     /// Runs git in the foreground, where it can show its progress and errors, and clean up after Ctrl-C.
     fn run(&self, args: &[&str]) -> Result<(), FetchError> {
         let mut command = self.command(args);
-        // As git's standard input, the journal stays locked while git runs, even if this process is killed.
+        // Git inherits the locked journal as its standard input, so the lock is held until git exits, even if
+        // this process is killed.
         command
             .stdin(self.lock.file().try_clone()?)
             .stdout(io::stderr());
@@ -283,7 +287,8 @@ impl LockedCheckout<'_> {
     }
 
     fn command(&self, args: &[&str]) -> Command {
-        // Git must not go on to the project's own repository if this one is incomplete.
+        // Specify the repository explicitly. If its `.git` is incomplete, git would otherwise search the
+        // parent directories and operate on the project's own repository.
         let location = GitLocation {
             git_dir: self.dir.join(".git"),
             work_tree: self.dir.to_owned(),

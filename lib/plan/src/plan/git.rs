@@ -143,7 +143,7 @@ impl<'a> GitClient<'a> {
         for dir in &suites {
             match repository_of(dir) {
                 Some(repository) if repository == top => {
-                    // Git fails if it is asked what it ignores below an ignored directory.
+                    // Git fails when listing the ignored files below a directory that is itself ignored.
                     if self.manages(dir)? {
                         nested.extend(self.ignored(dir)?);
                     }
@@ -336,8 +336,9 @@ impl<'a> GitClient<'a> {
         {
             return true;
         }
-        // A shallow clone's history is cut off, so the pinned commit may come before that. Compare it with the
-        // oldest commit, since one that the user has added to an old base is new too.
+        // In a shallow clone, the pinned commit may be an ancestor that was cut off, so compare commit dates.
+        // Use the clone's oldest commit rather than HEAD, which may be a recent local commit on an outdated
+        // base.
         if !self.is_shallow(checkout) {
             return false;
         }
@@ -352,14 +353,16 @@ impl<'a> GitClient<'a> {
         if !is_submodule {
             return false;
         }
-        // The missing commit is at most as new as the project's last change of the pin.
+        // The pinned commit is not in the clone. It cannot be newer than the superproject's commit that last
+        // changed the pin, so compare with that commit's date.
         let name = checkout.file_name().unwrap_or_default().to_string_lossy();
         let project = checkout.with_file_name("");
         if is_newer_than(self.commit_time(&project, &["--", &name])) {
             return true;
         }
-        // In a shallow project, the oldest commit only seems to have made that change, so the pin has no date.
-        // The remote's default branch is then assumed to be newer.
+        // If the superproject is shallow too, its oldest commit appears to add every file, so the date of the
+        // pin may be unknown. In that case, assume that the submodule is ahead if it contains its remote's
+        // default branch.
         let is_undated = self.is_shallow(&project)
             && self
                 .commit_time(&project, &["--min-parents=1", "--", &name])

@@ -1,4 +1,4 @@
-//! Accounts for the last run's failures that `--rerun-failed` does not run, so that none vanishes silently.
+//! Reports the last run's failures that `--rerun-failed` does not rerun, so that none is dropped silently.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -14,7 +14,7 @@ use super::setup::{PlanIntent, TreeSetup};
 use super::snapshot::select;
 use crate::request::{RedRun, RunRequest, SelectionSnapshot, TestIdParts};
 
-/// The tests that a rerun does run.
+/// The tests that the rerun includes, by history key and by path.
 #[derive(Default)]
 pub struct RerunningTests {
     keys: HashSet<u64>,
@@ -31,8 +31,11 @@ impl RerunningTests {
     }
 }
 
-/// Names the selected failures of `run` that are now deleted or skipped, and says how to rerun those of other
-/// configurations and variants. Returns the latter as an omission, unless the command chose what to leave out.
+/// Reports the failures of `run` that match the TESTS arguments, but that the rerun does not include.
+///
+/// Tests that have since been deleted or skipped are printed. Failures in other configurations or variants
+/// are returned as an omission, which fails the run. If the user explicitly selected a build or variants,
+/// those failures only cause a notice.
 ///
 /// # Errors
 /// The tree cannot be read.
@@ -58,7 +61,7 @@ pub fn review(
         ids.retain(|id| named.matches(TestIdParts::new(id).path, |_| ()));
     }
     let gone = if run.is_taken_over {
-        // These run in whichever variants the settings now have.
+        // These tests are rerun in the currently configured variants, so compare paths and ignore the variant.
         let paths = here.drain(..).map(|id| TestIdParts::new(id).path);
         paths
             .filter(|path| !rerunning.paths.contains(*path))
@@ -67,7 +70,7 @@ pub fn review(
         extract_gone(setup, &mut here, &mut elsewhere)
     };
 
-    // What the command leaves out is not gone.
+    // With `--exclude`, a filter or a shard, a test may just be deselected, so do not report it as deleted.
     let selection = &request.selection;
     let is_narrowed =
         !selection.exclude.is_empty() || !selection.filters.is_empty() || selection.shard.is_some();
@@ -95,8 +98,8 @@ pub fn review(
     Ok(None)
 }
 
-/// Removes the ids of the tests that no variant or configuration would run, and returns their names. In
-/// doubt, a test still exists.
+/// Removes the ids of deleted or skipped tests from `here` and `elsewhere`, and returns the tests' names. A
+/// test is kept if it is unclear whether it still exists.
 fn extract_gone<'a>(
     mut setup: TreeSetup,
     here: &mut Vec<&'a String>,
@@ -115,7 +118,8 @@ fn extract_gone<'a>(
     match setup.open(RepeatSettings::Once) {
         Ok(tests) => {
             let runnable: HashSet<u64> = tests.entries().map(|entry| entry.history_key).collect();
-            // Another configuration may skip other tests.
+            // A test that is skipped in this configuration may run in another, so only remove a failure from
+            // `elsewhere` if its test was deleted.
             let existing: HashSet<String> =
                 tests.trees().flat_map(TestTree::selected_names).collect();
             let is_deleted = |name: &str| {
@@ -132,13 +136,13 @@ fn extract_gone<'a>(
             .chain(elsewhere.drain(..))
             .map(path)
             .collect(),
-        // Another configuration may have other suites.
+        // The suites may still exist in another configuration, so keep the failures in `elsewhere`.
         Err(error) if error.has_no_suites() => here.drain(..).map(path).collect(),
         Err(_) => BTreeSet::new(),
     }
 }
 
-/// Whether the command line chooses a build or variants, by itself or through `--profile`.
+/// Whether the command line selects a build or variants, either directly or through `--profile`.
 fn chooses_build_or_variants(request: &RunRequest) -> bool {
     let is_profile_typed = request.test_target.profile.as_deref()
         != request.environment.text(&variable_name("profile"));

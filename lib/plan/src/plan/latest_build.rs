@@ -1,4 +1,4 @@
-//! Chooses among a V8 checkout's builds for the commands that are about earlier runs.
+//! Finds the most recently tested builds of a V8 checkout, for commands that refer to earlier runs.
 
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -13,8 +13,8 @@ use super::setup::TreeSetup;
 use crate::history::file_path_in_build;
 use crate::request::RunRequest;
 
-/// Returns the value of `outdir` for the builds of the latest run, if the checkout has several builds and no setting
-/// chooses one.
+/// Returns the most recently tested builds as a comma-separated value for `outdir`. Returns `None` unless the
+/// checkout has several builds and no setting selects one.
 pub fn latest_builds(request: &RunRequest) -> Option<String> {
     if request.test_target.layout != TreeLayout::V8
         || request.origins.chooses_build(Origin::CommandLine)
@@ -32,8 +32,8 @@ pub fn latest_builds(request: &RunRequest) -> Option<String> {
     Some(found.join(","))
 }
 
-/// Returns when a build was last tested. A run of several builds has its record elsewhere, but stores the same time
-/// in the history of each.
+/// Returns when a build was last tested. The record of a run of several builds is not stored in any of them,
+/// so this also reads the build's history, where such a run stores the same start time for each build.
 fn last_run_in(build: &Path) -> Option<SystemTime> {
     let history = file_path_in_build(build);
     let recorded = RecordStore::beside(&history)

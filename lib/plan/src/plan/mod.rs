@@ -141,7 +141,8 @@ pub fn plan(request: &RunRequest, intent: PlanIntent) -> Result<TestPlan, PlanEr
     }
 }
 
-/// Adds what a rerun leaves out to its plan. If no test is left, there is nothing to rerun.
+/// Adds to a rerun's plan the omissions for tests that it cannot rerun. Fails with
+/// [`PlanError::NothingToRerun`] if no test is left to run.
 fn conclude_rerun(
     planned: Result<TestPlan, PlanError>,
     last: &RerunSelection,
@@ -159,7 +160,7 @@ fn conclude_rerun(
         rerun::print_other_configurations(last);
     }
     omissions.extend(rerun::unlisted_rest(last));
-    // A bisection is about its own tests.
+    // Only `runner bisect` sets `keeps_reports`, and the last run's other failures are irrelevant to it.
     if intent == PlanIntent::Run && !request.outputs.keeps_reports {
         let rerunning = plan
             .as_ref()
@@ -235,7 +236,8 @@ impl TestPlan {
             .is_some_and(RerunSelection::is_empty)
         {
             if matches!(intent, PlanIntent::Run | PlanIntent::Check) {
-                // An option that chooses nothing would suggest that its build has no failures.
+                // Reject an ineffective option such as `--outdir`, or the empty rerun would make that build
+                // look green.
                 select(&mut setup.options, request, &snapshot);
                 let build_matrix = setup.open(request.policy.command.repeats)?;
                 build_matrix
@@ -259,8 +261,8 @@ impl TestPlan {
         }
         let selectors = select(&mut setup.options, request, &snapshot);
         let build_matrix = open(&setup, request, &selectors, intent)?;
-        // A whole suite needs the whole history, which loads while the suite is being listed. Other runs
-        // list their tests first, and then read only the results of those.
+        // A run of a whole suite needs the whole history, so load it in the background while the suite is
+        // listed. Other runs list their tests first, so that they can load only the results of those tests.
         let keeps_history = intent == PlanIntent::Run && !request.policy.no_history;
         let opens_history_first = build_matrix.has_whole_suite();
         if keeps_history && opens_history_first {
@@ -358,8 +360,10 @@ impl TestPlan {
         ))
     }
 
-    /// Warns about the stale checkouts of the selected suites, or fails if a list would be updated. One that
-    /// may lack tests is also an omission, unless each test is named: a missing one is then an error anyway.
+    /// Warns about suite checkouts that are not at their pinned commit, or fails if the run would write expectations.
+    ///
+    /// A checkout that may lack some of the pinned tests is also recorded as an omission. That is unnecessary
+    /// if the user named each test individually, because a missing test is then an error anyway.
     fn check_pins(&mut self, request: &RunRequest) -> Result<(), PlanError> {
         for stale in stale_checkouts(&self.for_run.submodules, request) {
             if request.outputs.reports.write_expectations.is_some() {
@@ -412,7 +416,8 @@ impl TestPlan {
         Ok(())
     }
 
-    /// Returns the end of a rerun without tests. Its failures may be in the suites that cannot run.
+    /// Returns the error for a rerun that has no tests. It lists the omissions, because the earlier failures
+    /// may be in suites that cannot run.
     fn nothing_to_rerun(&self, request: &RunRequest) -> PlanError {
         let omissions = omitted::omissions(&self.build_matrix, &request.selection, &self.selectors);
         PlanError::NothingToRerun([omissions, self.for_run.omissions.clone()].concat())

@@ -10,9 +10,12 @@ use flotilla_suites::BuildMatrix;
 /// The variants and modes to which the TESTS arguments restrict some tests.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VariantSelectors {
-    /// The [wanted variations](TestName::has_variation), by the name or pattern before them.
+    /// Maps a test name or pattern to the [variations](TestName::has_variation) that follow it in
+    /// parentheses, such as `stress` in `mjsunit/a (stress)`.
     limits: BTreeMap<String, BTreeSet<String>>,
-    /// The arguments that are both the real name of a test and the printed name of another, which takes precedence.
+    /// The ambiguous arguments: `a (stress)` may be both a test's literal name and the test `a` in the
+    /// variant `stress`. The second meaning takes precedence, so these arguments do not select the literal
+    /// name.
     shadowed: BTreeSet<String>,
     /// The run's variants.
     variants: Vec<String>,
@@ -59,7 +62,7 @@ impl VariantSelectors {
         });
     }
 
-    /// Whether one of the `selectors` that match a test allows it in its variant and mode.
+    /// Whether a test may run in the variant and mode in `name`, given the `selectors` that match the test.
     pub fn allow(&self, name: &TestName, selectors: &[impl AsRef<str>]) -> bool {
         let allows = |text: &str| match self.limits.get(text) {
             Some(limits) => limits.iter().any(|wanted| self.has_variation(name, wanted)),
@@ -69,7 +72,7 @@ impl VariantSelectors {
     }
 
     fn has_variation(&self, name: &TestName, wanted: &str) -> bool {
-        // A test that is skipped in all variants has none.
+        // A test that is skipped in all variants is listed without a variation, and matches any.
         name.variation().is_empty() || name.has_variation(wanted, &self.variants)
     }
 
@@ -99,7 +102,7 @@ impl VariantSelectors {
             .into_iter()
             .flat_map(|build| build.variants)
             .collect();
-        // For each argument, whether it selects anything as a printed name.
+        // For each argument of the form `name (variation)`, whether a matching test has that variation.
         let mut is_found = BTreeMap::new();
         let mut literal = BTreeSet::new();
         for name in build_matrix

@@ -1,13 +1,14 @@
-//! Detects checkouts of suites that are not at their pinned commit, as after a `git pull`. An update
-//! of the known failures would then delete the lines of the newer tests.
+//! Detects suite checkouts that are not at their pinned commit, for example after a `git pull` in the
+//! project. Updating the known failures from an outdated checkout would delete the lines of the tests that it
+//! lacks.
 //!
-//! The index pins a submodule, and the key `test262-commit` pins the checkout of test262. An update
-//! is also rejected in the replay of a run that tested another commit. An empty submodule does not
-//! fail a run that selects tests by a word, or by a glob across suites.
+//! A submodule is pinned by the git index, and the test262 checkout by the setting `test262-commit`. Updating
+//! the known failures is also rejected when replaying a run that tested another commit. An empty submodule
+//! does not fail a run that selects tests by part of their name, or by a glob across suites.
 //!
-//! The checks of submodules skip V8 and Node.js checkouts. They follow symlinks, except those inside
-//! test262, WPT and suites with a `list` command. A replay only checks a nested submodule if its
-//! parent is checked out.
+//! Submodules are not checked in V8 and Node.js checkouts. Symlinks are followed to find a suite's
+//! submodules, except for symlinks inside test262, WPT and suites with a `list` command. A replay only checks
+//! a nested submodule if its parent is checked out.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -21,7 +22,7 @@ use flotilla_suites::{
 use super::GitClient;
 use crate::request::RunRequest;
 
-/// The commits of the pinned checkouts that a run tests, by their paths in the project's repository.
+/// Maps the path of each pinned checkout, relative to the project's repository, to the commit that a run tests.
 pub type TestedCommits = BTreeMap<String, String>;
 
 /// A checkout whose tests are not those of its pinned commit.
@@ -32,7 +33,7 @@ pub enum StaleCheckout {
         "the {kind} {name} is not at its pinned commit; {update} or, only if you moved it yourself, {repin}"
     )]
     CheckedOut {
-        /// What the checkout is called: a submodule, or just a checkout.
+        /// The word for the checkout in the message: `submodule` or `checkout`.
         kind: &'static str,
         /// The checkout's path in the repository.
         name: String,
@@ -46,7 +47,7 @@ pub enum StaleCheckout {
     /// A recorded run tested another commit.
     #[error("the run did not test the pinned commit of the {kind} {name}; run the tests again")]
     Recorded {
-        /// What the checkout is called.
+        /// The word for the checkout in the message: `submodule` or `checkout`.
         kind: &'static str,
         /// The checkout's path in the repository.
         name: String,
@@ -54,7 +55,8 @@ pub enum StaleCheckout {
 }
 
 impl StaleCheckout {
-    /// Returns what a run leaves out, unless the checkout is newer than its pinned commit.
+    /// Returns the omission for the pinned tests that this checkout may lack. Returns `None` for a recorded
+    /// run, and for a checkout that is newer than its pinned commit.
     pub(super) fn omission(&self) -> Option<RunOmission> {
         let Self::CheckedOut {
             name,
@@ -158,7 +160,7 @@ pub fn stale_checkouts(tested: &TestedCommits, request: &RunRequest) -> Vec<Stal
     stale
 }
 
-/// Returns the commit of the repository whose top is `dir`.
+/// Returns the HEAD commit of `dir`, or `None` if `dir` is not the root of a repository.
 pub(super) fn checked_out_commit(dir: &Path, request: &RunRequest) -> Option<String> {
     // An empty submodule, or a plain copy, would give the commit of the enclosing repository.
     if !is_repository(dir) {

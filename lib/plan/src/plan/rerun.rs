@@ -63,7 +63,7 @@ impl TestCaseProvider for SelectedCases {
 }
 
 /// Returns the `cases` that failed, were flaky or did not run last time, or `None` if there are
-/// none. With `prints_notices`, prints how many there are, and what they get from their failures.
+/// none. With `prints_notices`, prints how many there are, and which random seeds and time zones are restored.
 pub fn select_for_rerun(
     cases: Arc<dyn TestCaseProvider>,
     last: &RerunSelection,
@@ -76,7 +76,7 @@ pub fn select_for_rerun(
     let mut keys = last.keys();
     let mut failed_count = failed.len();
     if last.last_run.is_taken_over {
-        // If the settings no longer have a failure's variant, its test runs in those that they have.
+        // If a test failed in a variant that is no longer configured, rerun it in the configured variants.
         let absent = last.last_run.here.iter().filter(|id| !is_present(id));
         let paths = HashSet::<&str>::from_iter(absent.map(|id| TestIdParts::new(id).path));
         if !paths.is_empty() {
@@ -112,7 +112,8 @@ pub fn select_for_rerun(
     }))
 }
 
-/// Points out that a recorded run had other builds or options, about which a green rerun says nothing.
+/// Prints a notice if the recorded run's tests failed with other builds or options, because a passing rerun
+/// does not show that those failures are fixed.
 pub fn print_other_configurations(last: &RerunSelection) {
     if !last.other_configurations.is_empty() {
         notice!(
@@ -128,7 +129,7 @@ pub fn unlisted_rest(last: &RerunSelection) -> Option<RunOmission> {
     last.is_incomplete.then(|| RunOmission::new("the tests that the earlier run never reached, which its log does not list (to run them, leave out --rerun-failed)", ExitCode::Failed))
 }
 
-/// Names the seeds and zones that a rerun restores, if there are any.
+/// Returns the message that lists the random seeds and time zones that a rerun restores, if there are any.
 fn restored_message<'a>(restored: impl Iterator<Item = &'a FailureConditions>) -> Option<String> {
     let mut values = BTreeSet::new();
     for FailureConditions { seed, zone } in restored {

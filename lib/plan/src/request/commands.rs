@@ -1,7 +1,8 @@
 //! Converts a request back to command-line options, for suggested commands and for the run record.
 //!
-//! Suggested commands keep exclusions, but never show the `launch` and `remote` variables. If a run
-//! with `--local-jobs 0` has those, they use `--no-network`.
+//! Suggested commands repeat the run's exclusions, but never show the environment variables for the `launch`
+//! and `remote` settings. If a run with `--local-jobs 0` got its only workers from those variables, the
+//! suggested command uses `--no-network` instead.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -37,7 +38,7 @@ const PEER_LIMITS: [&str; 6] = [
     "network-min-seconds",
 ];
 
-/// The one setting for machines that also affects local tests, since it can name their locale.
+/// The key of `--env`. It is the only machine option that also affects local tests, because it can set their locale.
 const SENT_VARIABLES: &str = "env";
 
 /// Environment variables, by name.
@@ -144,7 +145,8 @@ impl RunRequest {
         let suites = self.typed_among(&["test262", "wpt", "gtest"], here);
         args.extend(self.root_args(self.test_target.is_root_named || !suites.is_empty()));
         args.extend(self.source_args());
-        // The records are in the build, which depends on the layout, and so on the test root.
+        // Run records are stored in the build directory. `--test-root` can change the tree's layout, and
+        // therefore which build is found, so repeat it along with the options that select a build.
         let locates_records =
             |option: &DeclaredOption| option.rule.chooses_build || option.field == "test_root";
         args.extend(self.origins.typed().only(locates_records).args(here));
@@ -221,7 +223,7 @@ impl RunRequest {
         let here = self.environment.here.as_deref();
         let machines = self.origins.typed().in_group::<MachineOptions>();
         let machines = machines.only(|option| option.field != SENT_VARIABLES);
-        // No executor can be given together with --no-network.
+        // The executor options, such as `--ssh`, conflict with `--no-network`, so leave them out.
         if self.machines.no_network {
             return machines.args(here);
         }
@@ -295,7 +297,7 @@ impl RunRequest {
         }
     }
 
-    /// Returns the subject, selection and invocation options on the command line.
+    /// Returns the build, suite, selection and invocation options that were given on the command line.
     fn result_affecting_values(&self) -> [NonDefaultOptions; 3] {
         let typed = || self.origins.typed();
         let builds = typed().in_group::<BuildOptions>();

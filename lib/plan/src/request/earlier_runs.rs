@@ -26,7 +26,7 @@ pub struct SelectionSnapshot {
     pub facts: Arc<FilterContext>,
     /// The tests for `--rerun-failed`.
     pub rerun: Option<RerunSelection>,
-    /// The seeds and zones that tests get from their failures, by their stable ids.
+    /// The random seeds and time zones that a rerun restores from earlier failures, by the tests' stable ids.
     pub restored: Arc<HashMap<String, FailureConditions>>,
 }
 
@@ -43,21 +43,23 @@ pub struct RerunSelection {
     pub is_incomplete: bool,
     /// The configurations in which the recorded run's tests failed, other than the request's.
     pub other_configurations: Vec<String>,
-    /// The run that the rerun must account for: the recorded one, or else the last ordinary one.
+    /// The run whose failures must each be rerun or reported: the specified recorded run, or else the last
+    /// run without `--rerun-failed`.
     pub last_run: RedRun,
 }
 
-/// The failures that made a run red, and have not passed since.
+/// The tests that failed in an earlier run, and have not passed since.
 #[derive(Clone, Debug, Default)]
 pub struct RedRun {
-    /// The ids of those in the request's configurations.
+    /// The ids of the tests that failed in one of the request's configurations.
     pub here: BTreeSet<String>,
-    /// The ids of those in other configurations.
+    /// The ids of the tests that failed in other configurations.
     pub elsewhere: BTreeSet<String>,
-    /// How to rerun them, for display only.
+    /// The command that reruns these failures, for display only.
     pub command: String,
-    /// Whether that is the request's own command, so that advising it would be pointless. The request then
-    /// reruns all these failures under its own settings, and takes the place of that run in the history.
+    /// Whether `command` is the same as the request's own rerun command, so that suggesting it would not
+    /// help. The request then reruns all these failures with the current settings, and replaces the earlier
+    /// run as the last run in the history.
     pub is_taken_over: bool,
 }
 
@@ -90,7 +92,7 @@ pub struct TestIdParts<'a> {
     pub path: &'a str,
     /// The variant, as it is passed to `--variants`.
     pub variant: &'a str,
-    /// What follows the variant.
+    /// The mode that follows the variant in the id, such as `strict`.
     pub mode: Option<&'a str>,
 }
 

@@ -88,8 +88,8 @@ impl BuildChoice {
         options
     }
 
-    /// Replaces a configured directory that has no build of the typed `--arch` and `--mode`, if V8's usual
-    /// directories have one.
+    /// Falls back to `out` or `out.gn` if the configured `outdir` has no build for the `--arch` and `--mode`
+    /// on the command line, but one of those directories does.
     pub fn with_typed_product(self, options: &TreeOptions) -> Self {
         let is_typed = [
             key!(BuildOptions.arch),
@@ -152,7 +152,7 @@ impl BuildChoice {
 }
 
 /// Returns the builds to test, in V8's order: all modes of the first architecture, then those of
-/// the second. `origin` is that of `outdir`.
+/// the second. `origin` is where the `outdir` setting came from.
 ///
 /// # Errors
 /// [`BuildsError`] for invalid values, and for `--gn` if there is no build.

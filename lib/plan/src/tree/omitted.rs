@@ -119,8 +119,8 @@ pub fn print_unused_options(build_matrix: &BuildMatrix, request: &RunRequest) {
     }
 }
 
-/// Prints the tree's warnings, and one line about the programs that are not built. That has the
-/// command that builds them, unless the selectors apply across suites.
+/// Prints the tree's warnings, and one line that lists the suites whose programs are not built. That line
+/// includes the build command, unless the selectors apply across suites.
 pub fn print_tree_notices(build_matrix: &BuildMatrix, selectors: &[String], request: &RunRequest) {
     for warning in build_matrix.warnings() {
         request.warn(warning);
@@ -241,7 +241,7 @@ pub struct OmittedTestsReporter {
     pub build_matrix: Arc<BuildMatrix>,
     /// The directory to which sanitizers write coverage.
     pub coverage_dir: Option<PathBuf>,
-    /// Whether to also print why the host skips tests.
+    /// Whether to also print why the test262 host configuration skips tests.
     pub is_verbose: bool,
     /// The run's warnings.
     pub warnings: WarningLog,
@@ -256,7 +256,7 @@ impl Reporter for OmittedTestsReporter {
 }
 
 impl OmittedTestsReporter {
-    /// Returns a line for each reason with one of these origins, the most common first.
+    /// Returns one line per skip reason that has one of these `origins`, with the most common reason first.
     fn skip_lines(&self, origins: &[SkipOrigin]) -> Vec<String> {
         let mut reasons = Vec::from_iter(self.build_matrix.skip_counts(origins));
         reasons.sort_by_key(|(_, count)| Reverse(*count));

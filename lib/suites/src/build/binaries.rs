@@ -1,4 +1,4 @@
-//! The GoogleTest binaries that the settings name (`gtest`).
+//! The GoogleTest binaries that the `gtest` setting specifies.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -36,7 +36,7 @@ impl GoogleTestSuite {
     }
 }
 
-/// Returns the values of `gtest`, weakest first.
+/// Returns the values of `gtest` from all sources of settings, in increasing precedence.
 pub(super) fn named(options: &TreeOptions) -> Vec<SourcedValue<GoogleTestSuite>> {
     let binaries = options
         .origins
@@ -50,8 +50,8 @@ pub(super) fn named(options: &TreeOptions) -> Vec<SourcedValue<GoogleTestSuite>>
     binaries.collect()
 }
 
-/// Returns the binaries that are tested. One from a stronger origin replaces those of the same name, so that
-/// another build of it can be tested.
+/// Returns the binaries to test. If several have the same file name, the source of settings with the highest
+/// precedence wins, so that `--gtest` can replace a configured binary with another build of it.
 pub(super) fn chosen(options: &TreeOptions) -> Vec<PathSetting> {
     let binaries = named(options);
     let strongest = BTreeMap::from_iter(

@@ -1,8 +1,8 @@
 //! The build under test: its directory, its engine and its GoogleTest binaries.
 //!
-//! This is the only place that decides which programs a run tests. The layouts only [locate](BuildLocation)
-//! the directory. Settings from several sources may name the directory and the programs, and
-//! [`placement`] reconciles them.
+//! Only this module decides which programs a run tests. The code for each tree layout just
+//! [locates](BuildLocation) the build directory. The directory and the programs may be specified in different
+//! sources of settings, such as `runner.toml` and the command line, and [`placement`] reconciles them.
 
 mod binaries;
 mod names;
@@ -23,16 +23,17 @@ use crate::common::option_groups::{BuildOptions, SuiteOptions};
 use crate::common::options::{ShellChoice, TreeOptions};
 use crate::common::text_arg;
 
-/// What a layout knows about its build.
+/// The build directory and engine name that a tree's layout (V8, Node.js or plain) provides.
 #[derive(Clone, Copy, Debug)]
 pub struct BuildLocation<'a> {
     /// The layout.
     pub layout: TreeLayout,
-    /// The directory that its locator found.
+    /// The build directory that the layout found, if any.
     pub dir: Option<&'a Path>,
-    /// The name of the program that `--shell` replaces.
+    /// The file name of the layout's engine, which `--shell` replaces.
     pub engine_name: &'static str,
-    /// Whether only such a directory is a build. Otherwise any directory can be one.
+    /// Whether builds have an architecture and a mode, as in V8 and Node.js. If so, `outdir` is only a build
+    /// if the layout recognizes it. Otherwise any directory can be a build.
     pub has_product: bool,
 }
 
@@ -42,7 +43,7 @@ pub struct BuildUnderTest {
     root: PathBuf,
     engine_name: &'static str,
     chosen_dir: Option<ChosenDirectory>,
-    /// Where the programs are that no setting names.
+    /// The directory of the programs whose paths no setting specifies.
     program_dir: Option<PathBuf>,
     /// What `{build}` expands to.
     dir: Option<PathBuf>,
@@ -51,20 +52,21 @@ pub struct BuildUnderTest {
     binaries: Vec<NamedProgram>,
 }
 
-/// What the selected suites take from a build.
+/// The parts of a build that the selected suites use.
 pub struct BuildUsage<'a> {
-    /// Whether they may run the engine.
+    /// Whether any selected suite may run the engine.
     pub engine: bool,
-    /// Whether a command has `{build}`.
+    /// Whether a command of a selected suite uses `{build}`.
     pub dir: bool,
-    /// Whether one may have it in any suite. A command that reruns part of a run must still be accepted.
+    /// Whether any suite, selected or not, may use `{build}`. Unselected suites count so that options that
+    /// are valid for a full run are also valid for rerunning a part of it.
     pub dir_in_project: bool,
-    /// The suites that may be GoogleTest binaries of the build.
+    /// The names of the selected suites that may be GoogleTest binaries from this build.
     pub suites: Vec<&'a str>,
 }
 
 impl BuildUnderTest {
-    /// Finds the programs that the options name.
+    /// Resolves the build directory and the programs that the options specify.
     pub fn new(options: &TreeOptions, location: BuildLocation<'_>) -> Self {
         let root = &options.root;
         let setting = |key, path: &Path| PathSetting::strongest(options, key, path);
@@ -109,7 +111,7 @@ impl BuildUnderTest {
         self.program(self.engine_name)
     }
 
-    /// Whether a setting names the engine, which is otherwise the build's own.
+    /// Whether the `shell` setting specifies the engine. Otherwise the build's own engine is used.
     pub fn has_named_engine(&self) -> bool {
         self.engine.is_some()
     }
@@ -140,7 +142,7 @@ impl BuildUnderTest {
         GoogleTestSuite::new(&self.root, binary.path())
     }
 
-    /// Returns the programs that these suites take from the settings.
+    /// Returns the programs that settings specify and that the selected suites use.
     fn named_programs(&self, usage: &BuildUsage<'_>) -> Vec<&NamedProgram> {
         let mut programs = Vec::new();
         if usage.engine {
@@ -157,7 +159,7 @@ impl BuildUnderTest {
         programs
     }
 
-    /// Whether another directory would give these suites other programs.
+    /// Whether the programs that the selected suites run depend on which build directory is selected.
     pub fn depends_on_dir(&self, usage: &BuildUsage<'_>) -> bool {
         let is_inside = |program: &&NamedProgram| {
             self.chosen_dir
@@ -169,10 +171,10 @@ impl BuildUnderTest {
             || self.named_programs(usage).iter().any(is_inside)
     }
 
-    /// Checks that these suites would test the chosen directory.
+    /// Checks that the selected suites would run the programs in the selected build directory.
     ///
     /// # Errors
-    /// [`OpenError::OverriddenBuild`] if they would test a program elsewhere instead.
+    /// [`OpenError::OverriddenBuild`] if they would run a program outside that directory instead.
     pub fn check(&self, usage: &BuildUsage<'_>) -> Result<(), OpenError> {
         let Some(dir) = &self.chosen_dir else {
             return Ok(());
@@ -194,8 +196,9 @@ impl BuildUnderTest {
         Ok(())
     }
 
-    /// Checks that the program at `path` exists, if it has moved there. Nobody has typed that path, so
-    /// an error must say where it comes from.
+    /// Checks that `path` exists, if it is the path to which a configured program was
+    /// [redirected](Placement::Moved). The user never wrote that path, so the error explains which settings
+    /// it was derived from.
     ///
     /// # Errors
     /// [`OpenError::NoMovedProgram`]
@@ -220,13 +223,13 @@ impl BuildUnderTest {
     }
 }
 
-/// Returns what `{build}` expands to if no setting names a build.
+/// Returns what `{build}` expands to if no setting specifies a build directory.
 fn default_dir(root: &Path) -> Option<PathBuf> {
     let dirs = DEFAULT_DIRS.map(|name| root.join(name));
     dirs.into_iter().find(|dir| dir.is_dir())
 }
 
-/// Where a project's build is if no setting names it.
+/// The build directories to try, in order, if no setting specifies one.
 const DEFAULT_DIRS: [&str; 2] = ["out", "build"];
 
 /// Returns the program at a path that is absolute or relative to the root. On Windows, `.exe` or

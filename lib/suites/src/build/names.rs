@@ -13,13 +13,13 @@ use super::placement::Placement;
 use super::{BuildUnderTest, binaries, default_dir, program_at};
 use crate::common::options::TreeOptions;
 
-/// A build's parts of the names of its configurations in the history.
+/// The parts of the history's configuration names that identify a build.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BuildNames {
     /// The name that most suites share, such as `x64.release with d8 asan`.
     pub name: String,
-    /// The names for GoogleTest binaries, by suite. Those of the settings files have none: like a `suite.toml`,
-    /// they are the same in every run of the project.
+    /// The separate names for GoogleTest binaries, by suite. A binary from the top level of a settings file
+    /// uses the shared name instead, because it is the same in every run of the project.
     pub binary_names: BTreeMap<String, String>,
 }
 
@@ -32,11 +32,13 @@ impl BuildUnderTest {
         };
         let path = &engine.setting.path;
         match engine.placement {
-            // Only `{build}` tells such a project's builds apart.
+            // No suite runs the engine, so keep its configured path. The builds of such a project are
+            // distinguished only by the `{build}` directory.
             Placement::Moved(_) if !is_used() => program_at(&self.root, path),
             Placement::Moved(_) => self.engine(),
-            // Version managers give each terminal its own link to the same directory. The file itself may be a
-            // link to a program that behaves according to its name.
+            // Version managers put a different symlink to the same directory in each terminal's `PATH`, so
+            // resolve the directory. Do not resolve the file, which may link to a program whose behavior
+            // depends on the name that it is started with.
             _ if engine.is_in_path
                 && engine.setting.is_bare
                 && let Some((dir, name)) = path.parent().zip(path.file_name())
@@ -48,9 +50,11 @@ impl BuildUnderTest {
         }
     }
 
-    /// Returns the name that most suites share. `engine` is the [identifying one](Self::identifying_engine) as
-    /// it is shown, or `None` if the project needs none. `history_dir` is the layout's build, which contains the
-    /// history, and `words` describe its configuration.
+    /// Returns the name that most suites share.
+    ///
+    /// `engine` is the displayed path of the [identifying engine](Self::identifying_engine), or `None` if the
+    /// project needs no engine. `history_dir` is the build directory that the layout found, which contains
+    /// the history. `words` describe the build's configuration, and are appended to the name.
     pub fn name(
         &self,
         engine: Option<&str>,
@@ -71,13 +75,14 @@ impl BuildUnderTest {
         if let Some(product) = product {
             name = format!("{product} with {name}");
         }
-        // `{build}` is named unless it is the default, or the history's place or the engine identifies it.
+        // Append the `{build}` directory unless it is already implied: it is the default, or it contains the
+        // history or the engine.
         if let Some(dir) = self.dir()
             && history_dir != Some(dir)
             && default_dir(root).as_deref() != Some(dir)
             && engine.is_none_or(|engine| !root.join(engine).starts_with(normalize(dir)))
         {
-            // Every spelling of the directory must give the same name.
+            // Normalize the path, so that `out` and `out/` give the same name.
             let dir = PathBuf::from_iter(dir.trim_prefix(root).components());
             name += &format!(" in {}", dir.display());
         }

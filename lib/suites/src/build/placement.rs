@@ -1,9 +1,14 @@
-//! Makes programs follow the build, so that one option switches all of it.
+//! Redirects configured programs into the selected build directory, so that one option switches the whole build.
 //!
-//! A program stays if it is inside the chosen directory, or if its source of settings is at least as
-//! strong as the directory's. Otherwise it moves there, if it is inside the directory that the weaker
-//! settings give. The built-in shell and a program in `PATH` may be interpreters of what `{build}` names.
-//! Anything else is a conflict, because the run would not test the build that the user chose.
+//! For example, with `shell = "out/engine"` in `runner.toml`, `--outdir asan` tests `asan/engine`. The rules are:
+//!
+//! - A program's path is used as it is if it is inside the selected directory, or if its setting has at least
+//!   the precedence of the directory's setting.
+//! - Otherwise, a program inside the build directory of the lower-precedence settings is redirected to the
+//!   same relative path in the selected directory.
+//! - The built-in shell and an engine in `PATH` are accepted if a suite uses `{build}`, because they may just
+//!   be interpreters for files in the build.
+//! - Anything else is a conflict, because the run would not test the build that the user selected.
 
 use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
@@ -23,13 +28,13 @@ const SHELL_DIR: OptionKey = key!(SuiteOptions.shell_dir);
 /// The file that makes a directory a build of V8.
 const V8_CONFIG: &str = "v8_build_config.json";
 
-/// A setting that names a part of a build.
+/// A setting that specifies the path of a build directory or a program.
 #[derive(Clone, Debug)]
 pub(super) struct PathSetting {
     pub key: OptionKey,
     /// The setting and its origin, for messages.
     pub text: String,
-    /// The absolute path. That of the built-in shell is empty.
+    /// The absolute path, which is empty for the built-in shell.
     pub path: PathBuf,
     pub origin: Origin,
     /// Whether it is written as a name without a directory.
@@ -37,7 +42,7 @@ pub(super) struct PathSetting {
 }
 
 impl PathSetting {
-    /// Creates the setting that is `written` for a key, and stands for `path`.
+    /// Creates a setting for `key`. `written` is the value as the user wrote it, and `path` is what it resolves to.
     pub fn new(root: &Path, key: OptionKey, written: &SourcedValue<&Path>, path: &Path) -> Self {
         let SourcedValue { value, origin } = *written;
         Self {
@@ -49,7 +54,7 @@ impl PathSetting {
         }
     }
 
-    /// Returns the setting of a key that overrides all others, and stands for `path`.
+    /// Returns the setting of `key` that has the highest precedence. `path` is what its value resolves to.
     pub fn strongest(options: &TreeOptions, key: OptionKey, path: &Path) -> Self {
         let written = options
             .origins
@@ -63,21 +68,23 @@ impl PathSetting {
     }
 }
 
-/// The directory that the strongest source of settings names.
+/// The selected build directory: the value of `outdir` or `shell-dir` with the highest precedence.
 #[derive(Debug)]
 pub(super) struct ChosenDirectory {
     setting: PathSetting,
-    /// The file that marks a single build, in a layout whose `outdir` may contain several.
+    /// The file whose presence identifies a build directory, in layouts where `outdir` may contain several builds.
     marker: Option<PathBuf>,
     /// The directories in which the layout has its builds by default.
     defaults: [&'static str; 2],
-    /// Whether programs can move here. V8's oldest builds have no configuration, and then get their
-    /// architecture and mode from the name of `shell-dir`.
+    /// Whether programs can be redirected into this directory. False for a V8 `outdir` in which no build was
+    /// found: V8's oldest builds have no configuration file, and their architecture and mode come from the
+    /// name of `shell-dir`.
     takes_programs: bool,
 }
 
 impl ChosenDirectory {
-    /// Returns the chosen directory, if any setting chooses one. Within one source, `shell-dir` wins.
+    /// Returns the selected directory, or `None` if no setting selects one. If `outdir` and `shell-dir` come
+    /// from the same source of settings, `shell-dir` wins.
     pub fn new(
         options: &TreeOptions,
         location: BuildLocation<'_>,
@@ -127,12 +134,14 @@ impl ChosenDirectory {
         path_inside(path, &self.setting.path).is_some()
     }
 
-    /// Returns the path that a program has here, if it is inside the build that weaker settings give.
+    /// Returns the equivalent of `program` in this directory, if `program` is inside a build directory that
+    /// lower-precedence settings specify.
     fn counterpart(&self, program: &PathSetting, options: &TreeOptions) -> Option<PathBuf> {
         let mut dirs = self.weaker_dirs(program, options).into_iter();
         let inside = dirs.find_map(|dir| {
             let inside = path_inside(&program.path, &dir)?;
-            // The weaker directory may contain several builds, such as out/x64.release and out/x64.debug.
+            // The overridden directory may contain several builds, such as out/x64.release and out/x64.debug.
+            // The program's path is then taken relative to its own build.
             let is_build = |dir: &Path| {
                 self.marker
                     .as_ref()
@@ -144,14 +153,17 @@ impl ChosenDirectory {
                 _ => inside,
             })
         });
-        // On its own, `shell-dir` is the weaker settings' directory.
+        // `shell-dir` is itself a build directory, so if no other one contains it, it maps to this directory.
         let inside = inside.or((program.key == SHELL_DIR).then(PathBuf::new))?;
         self.takes_programs
             .then(|| normalize(&self.setting.path.join(inside)))
     }
 
-    /// Returns the directories that the program would have stayed in or moved from, if each source had been
-    /// the strongest in turn. Those of the same key as the chosen directory come first, and then the stronger ones.
+    /// Returns the build directories that this directory overrides, and that `program` may have been configured for.
+    ///
+    /// These are the lower-precedence values of `outdir` and `shell-dir`, and the layout's defaults unless an
+    /// `outdir` already applied when the program was configured. Values of the same key as this directory
+    /// come first, and each group is sorted by decreasing precedence.
     fn weaker_dirs(&self, program: &PathSetting, options: &TreeOptions) -> Vec<PathBuf> {
         let mut dirs = Vec::new();
         for key in [OUTDIR, SHELL_DIR]
@@ -178,8 +190,8 @@ impl ChosenDirectory {
         dirs.into_iter().map(|(_, dir)| dir).collect()
     }
 
-    /// Whether the directory has a program of the same name, which makes the other one a build of the engine
-    /// rather than an interpreter.
+    /// Whether this directory or its `bin` contains a file with the same name as `program`. If so, `program`
+    /// is treated as another build of the engine rather than as an interpreter.
     fn has_namesake(&self, program: &Path) -> bool {
         let name = program.file_name().unwrap_or_default();
         let dir = &self.setting.path;
@@ -187,8 +199,9 @@ impl ChosenDirectory {
     }
 }
 
-/// Returns the setting for the build in `dir`, which V8's `outdir` may contain among others. `--arch` and
-/// `--mode` select a build even without `outdir`, if the configured programs are in a build of V8.
+/// Returns the setting that selects the V8 build in `dir`, which may be one of several builds inside
+/// `outdir`. `--arch` and `--mode` select a build even without `outdir`, if `program_dir` is a V8 build
+/// directory.
 fn v8_build(
     options: &TreeOptions,
     dir: &Path,
@@ -225,7 +238,7 @@ fn v8_build(
     }
 }
 
-/// Returns `path` relative to `dir`, if it is inside that as written, or once links are resolved.
+/// Returns `path` relative to `dir`, if it is inside `dir` either literally or after resolving symlinks.
 fn path_inside(path: &Path, dir: &Path) -> Option<PathBuf> {
     if let Ok(inside) = path.strip_prefix(dir) {
         return Some(inside.into());
@@ -239,20 +252,20 @@ fn path_inside(path: &Path, dir: &Path) -> Option<PathBuf> {
     )
 }
 
-/// What becomes of a program that a setting names.
+/// How a configured program is reconciled with the selected build directory.
 #[derive(Debug)]
 pub(super) enum Placement {
     /// The program at the setting's own path is tested.
     Stays,
-    /// The chosen directory's program at this path is tested instead.
+    /// The program is redirected to this path in the selected build directory.
     Moved(PathBuf),
-    /// The program may be an interpreter, so it is accepted only if a suite takes the build with `{build}`.
+    /// The program may be an interpreter for files in the build, so it is accepted only if a suite uses `{build}`.
     Interpreter,
-    /// The program is refused, because the run would test it instead of the chosen directory.
+    /// The program is rejected, because the run would test it instead of the selected build.
     Conflict,
 }
 
-/// A program, or a directory of programs, that a setting names.
+/// A program, or a directory of programs, whose path a setting specifies.
 #[derive(Debug)]
 pub(super) struct NamedProgram {
     pub setting: PathSetting,

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 #[serde(try_from = "String")]
 pub struct CommitHash(String);
 
-/// The error for a text that is not a [`CommitHash`].
+/// The error for a string that is not a valid [`CommitHash`].
 #[derive(Debug, thiserror::Error)]
 #[error("expected the full hash of a commit, as `git rev-parse HEAD` prints it")]
 pub struct CommitHashError;

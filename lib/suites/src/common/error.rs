@@ -104,19 +104,19 @@ pub enum OpenError {
         /// What the suites lack.
         reason: &'static str,
     },
-    /// One origin names a build, but a weaker one names a program elsewhere.
+    /// A setting selects a build directory, but a lower-precedence setting specifies a program outside it.
     #[error(
         "{build} would not be tested, because {program} is outside it\nhelp: name that build's program with --{key}, or with `{key}` in a profile"
     )]
     OverriddenBuild {
-        /// The setting that names the build, with its origin.
+        /// The setting that selects the build, with its origin.
         build: String,
-        /// The setting that names the program, with its origin.
+        /// The setting that specifies the program, with its origin.
         program: String,
-        /// The key of that setting.
+        /// The key of the program's setting.
         key: OptionKey,
     },
-    /// A program has followed the build to a path where there is none.
+    /// A configured program was redirected into the selected build directory, but does not exist there.
     #[error(
         "{} does not exist; it takes the place of {program}, because of {build}\nhelp: build it, or name another with --{key}",
         .path.display()
@@ -124,11 +124,11 @@ pub enum OpenError {
     NoMovedProgram {
         /// The path that was tried.
         path: PathBuf,
-        /// The setting that names the build, with its origin.
+        /// The setting that selects the build, with its origin.
         build: String,
-        /// The setting that names the program, with its origin.
+        /// The setting that specifies the program, with its origin.
         program: String,
-        /// The key of that setting.
+        /// The key of the program's setting.
         key: OptionKey,
     },
     /// No variant or alias has this name.
@@ -233,9 +233,9 @@ pub enum OpenError {
         "none of the programs that the tests need has been built, such as {program}\nhelp: run `{command}`"
     )]
     NothingBuilt {
-        /// The path of the first one.
+        /// The path of the first missing program.
         program: String,
-        /// The command that builds them.
+        /// The command that builds the missing programs.
         command: String,
     },
     /// The GoogleTest binary at this path is not built.

@@ -315,7 +315,7 @@ impl CustomSuiteConfig {
         )
     }
 
-    /// Whether any test or list command, or their directory, uses `{build}`.
+    /// Whether `{build}` occurs in a test command, the list command or the working directory.
     pub fn needs_build(&self) -> bool {
         self.commands()
             .any(|template| template.has(Placeholder::Build))
@@ -353,7 +353,7 @@ impl CustomSuiteConfig {
         self.has_records() || self.uses(placeholder)
     }
 
-    /// Returns the commands that run or list tests, and their directory.
+    /// Returns the templates of the commands that run or list tests, and of their working directory.
     fn commands(&self) -> impl Iterator<Item = &ArgsTemplate> {
         let listing = match &self.kind {
             DiscoveryMethod::Files { .. } => None,

@@ -1,14 +1,15 @@
-//! The locale of a custom suite. It is the same on every machine, so that results don't depend on who
-//! runs the tests, and peers need no other.
+//! The locale of a custom suite's tests. By default it is the same on every machine, so that results don't
+//! depend on who runs the tests, and peers don't need the user's locale installed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::config::CustomSuiteConfig;
 use crate::common::options::TreeOptions;
 
-/// The locale of tests for which nothing names one.
+/// The locale that tests use unless the user or the suite specifies one.
 const DEFAULT_LOCALE: &str = "C.UTF-8";
-/// The variable that overrides all others. Desktops don't set it, so it states what the user wants.
+/// The variable that overrides all other locale variables. Desktop environments don't set it, so a value is
+/// treated as the user's deliberate choice.
 const LC_ALL: &str = "LC_ALL";
 /// The other variables from which glibc takes a locale.
 pub const LOCALE_VARIABLES: [&str; 14] = [
@@ -28,7 +29,8 @@ pub const LOCALE_VARIABLES: [&str; 14] = [
     "LC_TIME",
 ];
 
-/// Replaces the locale that a suite would inherit, except where `LC_ALL`, the suite or `--env` names one.
+/// Replaces the locale variables that a suite would inherit with the default locale. Variables that the suite
+/// or `--env` specifies are kept, and nothing changes if `LC_ALL` is set.
 pub(super) fn set_default(config: &mut CustomSuiteConfig, options: &TreeOptions) {
     if variables(config, options).contains_key(LC_ALL) {
         return;
@@ -53,7 +55,7 @@ pub(super) fn named(config: &CustomSuiteConfig, options: &TreeOptions) -> BTreeS
     if let Some(only) = variables.remove(LC_ALL) {
         variables = [(LC_ALL, only)].into();
     }
-    // That is a list of translations.
+    // `LANGUAGE` is a list of preferred translations, not a locale.
     variables.remove("LANGUAGE");
     let names = variables
         .into_values()
@@ -61,7 +63,7 @@ pub(super) fn named(config: &CustomSuiteConfig, options: &TreeOptions) -> BTreeS
     names.map(String::from).collect()
 }
 
-/// Returns the variables that choose the locale of a suite's tests.
+/// Returns the non-empty locale variables that a suite's tests get.
 fn variables<'a>(
     config: &'a CustomSuiteConfig,
     options: &'a TreeOptions,
@@ -87,9 +89,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_named_locale_replaces_the_default() {
+    fn only_an_explicit_locale_overrides_the_default() {
         const DESKTOP: &str = "LANG=de LC_TIME=sv LANGUAGE=fr LC_TERMINAL=iTerm2";
-        // The user's variables, `--env`, the suite's settings, and what tests get.
+        // Each row has the user's variables, `--env`, the suite's settings, and the variables that tests get.
         for (inherited, sent, settings, expected) in [
             ("", "", "", "LANG=C.UTF-8"),
             (DESKTOP, "", "", "LANG=C.UTF-8"),
@@ -120,7 +122,7 @@ mod tests {
             set_default(&mut config, &options);
             assert_eq!(variables(&config, &options), pairs(expected).collect());
 
-            // The last variable is the one that counts.
+            // In each row, only the last expected variable can require a locale other than the default.
             let last = pairs(expected)
                 .map(|(_, value)| value.to_owned())
                 .next_back();

@@ -147,7 +147,7 @@ impl TestSelector {
         self.origin != SelectorOrigin::Group
     }
 
-    /// Whether the user named a single test, or its file.
+    /// Whether the user specified a single test by its exact name or its file.
     pub fn names_one_test(&self) -> bool {
         match &self.pattern {
             TestPattern::Exact(_) => self.origin == SelectorOrigin::Named,

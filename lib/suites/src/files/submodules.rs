@@ -116,18 +116,18 @@ pub fn submodules(root: &Path) -> Vec<Submodule> {
     found
 }
 
-/// Returns the command that fetches the repository at `url` into `dir`, for a shell in `root`. Without a
-/// submodule or a `commit`, it fetches the newest one.
+/// Returns the shell command, to be run in `root`, that fetches the repository at `url` into `dir`. It
+/// fetches the latest commit unless `dir` is a submodule or `commit` is given.
 pub fn fetch_command(root: &Path, dir: &Path, url: &str, commit: Option<&CommitHash>) -> String {
     let dir = root.join(dir);
     if let Some(submodule) = submodules(root).iter().find(|known| known.path == dir) {
         return submodule.command(UPDATE_SUBMODULE, root);
     }
     let dir = word(&dir, root);
-    // Some tests depend on their line ends, which Git for Windows converts by default.
+    // Some tests depend on their line endings, which Git for Windows converts by default.
     match commit {
         None => format!("git clone -c core.autocrlf=false --depth 1 {url} {dir}"),
-        // Git can only clone a single commit since version 2.49.
+        // `git clone` can only fetch a specific commit since git 2.49, so use `init` and `fetch`.
         Some(commit) => format!(
             "git init -q {dir} && git -C {dir} fetch --depth 1 {url} {commit} && \
              git -C {dir} -c core.autocrlf=false checkout -q FETCH_HEAD"

@@ -75,7 +75,8 @@ pub trait OpenSuite: fmt::Debug + Send + Sync {
         false
     }
 
-    /// Returns the path of any unrecognized code of the upstream runner's [judge](UpstreamTest::judge).
+    /// Returns the path of the upstream runner's code for this [judge](UpstreamTest::judge), if that code
+    /// matches no known version.
     fn unknown_judging(&self, _judge: &str) -> Option<String> {
         None
     }
@@ -135,7 +136,7 @@ pub struct SuiteInfo {
     pub is_partial: bool,
     /// Whether a program decides on the names, files and [`TestModes`] of the tests.
     pub has_records: bool,
-    /// Whether a program lists the tests, so that another build may have others.
+    /// Whether the tests are listed by running a program, in which case another build may have different tests.
     pub is_listed_by_program: bool,
     /// Whether the suite sets a timeout, which takes precedence over the run's.
     pub has_own_timeout: bool,
@@ -321,22 +322,23 @@ impl Strictness {
 pub struct SourceSkipReason {
     /// A human-readable reason, or the option that skips the test.
     pub reason: String,
-    /// What the skip is due to.
+    /// The kind of cause for the skip.
     pub origin: SkipOrigin,
     /// The 1-based line in the host's file that causes the skip.
     pub line: Option<usize>,
 }
 
-/// What the skip of a test is due to, which decides how a run reports it.
+/// The kind of cause for skipping a test, which determines how a run reports the skip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SkipOrigin {
-    /// An option asks for it.
+    /// An option such as `--skip-tests` skips the test.
     Option,
-    /// A limit of a shipped host, or of Flotilla, which nobody can act on.
+    /// A limitation of Flotilla or of a built-in host configuration, which the user cannot fix.
     FixedLimit,
-    /// The user's host file asks for it.
+    /// The user's host file skips the test.
     HostFile,
-    /// This run's probe did not find a feature. No host file says that the engine never had it.
+    /// Probing the engine in this run did not find a feature that the test needs. Without a host file, it is
+    /// unknown whether the engine never had the feature or has just broken it.
     Probe,
     /// The checkout, the build or this machine lacks something that the user can add.
     MissingPrerequisite,
@@ -404,7 +406,7 @@ pub const EMPTY_SCRIPT: &str = "/dev/null";
 pub struct SuiteRequirements {
     /// Directories and files, relative to the root. A directory includes everything below it.
     pub paths: Vec<PathBuf>,
-    /// Those of `paths` that the suite lists in `inputs`.
+    /// The subset of `paths` that comes from the suite's `inputs` setting.
     pub declared: Vec<PathBuf>,
     /// What tests may read besides `paths`.
     pub scope: InputScope,
@@ -420,9 +422,9 @@ pub struct SuiteRequirements {
     pub native: bool,
     /// Whether a setup or a service runs before the tests, and may create files for them.
     pub has_setup: bool,
-    /// The locales that a machine must have, because something names them for this suite.
+    /// The non-default locales that the suite's tests use, which must be installed on a machine that runs them.
     pub locales: BTreeSet<String>,
-    /// The arguments among which may be a script that a command starts.
+    /// The arguments of the suite's commands that precede the test's file. They may include a wrapper script.
     pub leading_args: BTreeSet<String>,
     /// Whether the suite sets `distribute = true`.
     pub allows_distribution: bool,
@@ -453,7 +455,7 @@ pub struct EngineProgram {
     pub role: ProgramRole,
 }
 
-/// What a suite uses a program for, in order of importance.
+/// What a suite uses a program for, in increasing order of importance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ProgramRole {
     /// The program is a setup command, a service or another helper.

@@ -34,7 +34,7 @@ pub struct UpstreamTest {
     /// Node: the name of a function in the upstream runner that decides outcomes, if its code
     /// matches none of the versions that we reimplement.
     pub unknown_judging: Option<String>,
-    /// V8: whether the runner would ask its program's fork server to run it.
+    /// V8: whether the upstream runner would run the test through the test binary's fork server.
     #[serde(default)]
     pub fork_server: bool,
     /// test262: whether it runs in strict mode.

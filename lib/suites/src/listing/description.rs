@@ -17,7 +17,7 @@ use crate::interface::{ProjectConfig, TreeLayout};
 pub struct TreeDescription {
     /// Directory of the build, if there is one.
     pub build_dir: Option<PathBuf>,
-    /// That directory relative to the root, even if it does not exist. Empty without a build.
+    /// The build directory relative to the root, even if it does not exist. Empty without a build.
     pub relative_build_dir: String,
     /// The build's names in the history.
     pub build: BuildNames,
@@ -54,7 +54,7 @@ impl TreeDescription {
         format!("{}.{}", self.arch, self.mode)
     }
 
-    /// Returns the names of several builds in one run: architecture and mode, plus the directory if those are
+    /// Returns a label for each build of a run: its architecture and mode, plus its directory if those are
     /// not unique.
     pub fn labels(trees: &[Self]) -> Vec<String> {
         let label = |tree: &Self| {

@@ -20,15 +20,15 @@ const ENGINES: &str = "engine";
 pub struct PeerInputs {
     /// The directories and files that the suites name.
     pub named: BTreeSet<PathBuf>,
-    /// Those of them that the suites list in `inputs`.
+    /// The subset of `named` that comes from the suites' `inputs` settings.
     pub declared: BTreeSet<PathBuf>,
     /// What tests may read besides those.
     pub scope: InputScope,
     /// The output directory, and the build directory if it is inside the root.
     pub outdirs: BTreeSet<PathBuf>,
-    /// Arguments and values of variables, which may mention files.
+    /// Command arguments and values of environment variables, which may contain paths of files that tests need.
     pub mentions: BTreeSet<String>,
-    /// The arguments among which may be a script that a command starts.
+    /// The arguments of the suites' commands that precede the test's file. They may include a wrapper script.
     pub leading_args: BTreeSet<String>,
     /// The programs that tests, setups and services run, by their absolute paths.
     pub programs: BTreeMap<PathBuf, PeerProgram>,
@@ -36,7 +36,7 @@ pub struct PeerInputs {
     pub env: Vec<(String, String)>,
     /// Whether a setup or a service runs before the tests, and may create files for them.
     pub has_setup: bool,
-    /// The locales that a machine must have.
+    /// The locales that must be installed on a machine that runs the tests.
     pub locales: BTreeSet<String>,
     /// Whether the suite sets `distribute = true`.
     pub allows_distribution: bool,
@@ -209,7 +209,7 @@ impl PeerInputs {
         self.builds.extend(builds);
     }
 
-    /// Adds a use of the program at an absolute path.
+    /// Adds the program at an absolute path, merging it with any existing entry for that path.
     pub fn add_program(&mut self, path: PathBuf, program: PeerProgram) {
         self.native = true;
         match self.programs.get_mut(&path) {
@@ -225,8 +225,8 @@ impl PeerInputs {
         self.programs.keys().cloned().collect()
     }
 
-    /// Returns the directories of the programs outside the tree. Each gets one place, because an
-    /// engine only finds its libraries and data next to itself.
+    /// Returns the directories of the programs outside the tree, each with its path on other machines. Files
+    /// from one directory stay together, because an engine looks for its libraries and data next to itself.
     pub fn external_dirs(&self) -> Vec<ExternalDir> {
         let external = self
             .programs
@@ -317,7 +317,7 @@ mod tests {
         of.iter().map(PathBuf::from).collect()
     }
 
-    /// Returns the places of all files of the programs.
+    /// Returns the paths that the programs' files have on other machines.
     fn files(inputs: &PeerInputs, root: &Path) -> BTreeSet<PathBuf> {
         let files = inputs.programs.values().flat_map(|program| &program.files);
         files.map(|file| inputs.place_of(file, root)).collect()

@@ -104,7 +104,7 @@ pub enum SkipReason {
     Rule,
     /// A rule skips one of its features.
     Feature,
-    /// The user named it, but the setting `exclude` does too.
+    /// The user selected the test by name, but the `exclude` setting matches it.
     Excluded,
     /// The option `--slow-tests`.
     Slow,
@@ -372,7 +372,7 @@ impl<'a> TestInstance<'a> {
         Some(skip)
     }
 
-    /// Returns the exclusions that name the instance with its variation.
+    /// Returns the exclusions that match both this instance's test and its variation.
     fn exclusions(self) -> impl Iterator<Item = &'a ExcludeSelector> {
         let filters = &self.test.tree.selection_filters;
         let of_test = filters
@@ -382,7 +382,7 @@ impl<'a> TestInstance<'a> {
         of_test.filter(move |exclusion| self.is_excluded_by(exclusion))
     }
 
-    /// Whether the instance has the variation of an exclusion that names its test.
+    /// Whether `exclusion` is limited to this instance's variation. The caller must check that it matches the test.
     pub fn is_excluded_by(self, exclusion: &ExcludeSelector) -> bool {
         let variants = self.test.tree.run.variants.names();
         exclusion
@@ -523,7 +523,7 @@ impl<'a> TestInstance<'a> {
         let mut case = case.map_err(|error| unrunnable(&error))?;
         reseed(&mut case, tree.run.options.random_seed, seed);
         self.settings().apply(&mut case);
-        // As for the caller's `TZ`, a test's own has precedence.
+        // A `TZ` that the test sets or unsets overrides the restored time zone, just as it overrides the caller's.
         if let Some(zone) = self
             .restored()
             .and_then(|conditions| conditions.zone.as_ref())

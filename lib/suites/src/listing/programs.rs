@@ -15,24 +15,25 @@ const LOADED: [&str; 3] = ["bin", "dat", "so"];
 /// What another machine needs to know about one program. Paths are absolute.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerProgram {
-    /// The most that any suite uses it for.
+    /// The program's most important role in any suite.
     pub role: ProgramRole,
     /// Whether it is a build's JavaScript shell, such as that of `--shell`.
     pub is_shell: bool,
-    /// Whether it is outside the tree, and so needs a place in it.
+    /// Whether the program is outside the tree, and so must be mapped to a path inside the tree on other machines.
     pub is_external: bool,
     /// The program, and the files beside it that it loads. For a symlink, the target is sent instead.
     pub files: BTreeSet<PathBuf>,
-    /// The programs that tests look for beside its real file.
+    /// Other programs that tests look for in this program's directory, after resolving symlinks.
     pub companions: BTreeSet<PathBuf>,
-    /// The environment of the first suite that gives it its role.
+    /// The environment of the suite that uses the program. If several do, a suite with a probe is preferred,
+    /// then the most important role, then the first suite.
     pub env: SuiteEnv,
-    /// The argument with which a peer checks that it runs.
+    /// The argument that a peer passes to the program to check that it runs.
     pub probe: Option<&'static str>,
 }
 
 impl PeerProgram {
-    /// Returns those of its files that the program at `path` certainly needs: itself, libraries, and V8's data.
+    /// Returns the files without which the program at `path` cannot run: itself, shared libraries, and V8's data.
     pub fn essential_files(&self, path: &Path) -> impl Iterator<Item = &PathBuf> {
         self.files.iter().filter(move |file| {
             *file == path
@@ -40,7 +41,7 @@ impl PeerProgram {
         })
     }
 
-    /// Adds another use of the same program.
+    /// Merges in another suite's entry for the same program.
     pub(super) fn merge(&mut self, mut other: Self) {
         if (other.probe.is_some(), other.role) > (self.probe.is_some(), self.role) {
             std::mem::swap(self, &mut other);
@@ -79,8 +80,8 @@ pub(super) fn companions_of(engine: &Path, names: &[&str]) -> BTreeSet<PathBuf> 
 }
 
 /// Returns the engine, which is relative to `root`, and the files next to it that it loads. A symlink is
-/// included only if its target is inside the root, is next to the engine, or is a library.
-/// Otherwise a tree could cause any of the user's files to be sent.
+/// included only if its target is inside the root, is next to the engine, or is a library. Otherwise a
+/// symlink in the tree could cause any of the user's files to be sent to peers.
 pub(super) fn with_loaded_files(root: &Path, engine: &Path) -> BTreeSet<PathBuf> {
     let dir = engine.parent().unwrap_or(Path::new(""));
     let loaded = |name: &Path| {
@@ -124,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_engine_in_the_root_only_brings_the_data_files_of_v8() {
+    fn unrelated_data_files_beside_an_engine_in_the_root_are_not_sent() {
         let dir = tempfile::tempdir().unwrap();
         for name in ["d8", "icudtl.dat", "wallet.dat"] {
             fs::write(dir.path().join(name), "").unwrap();
@@ -139,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn beside_an_engine_outside_only_libraries_and_v8s_data_count() {
+    fn only_shared_libraries_and_v8_data_are_recognized_by_name() {
         for name in [
             "libv8.so",
             "libicu.so.72.1",

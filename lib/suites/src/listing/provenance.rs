@@ -100,7 +100,7 @@ impl TestTree {
                 TestPattern::Source(path) => path.is_file(),
                 _ => false,
             };
-            // A glob of files is expanded into their names.
+            // A file glob is expanded into one selector per file, so check the original text for `*` too.
             is_one_test && selector.origin == SelectorOrigin::Named && !selector.text.contains('*')
         })
     }

@@ -125,7 +125,7 @@ pub(crate) fn mixed(number: u64) -> u64 {
     mixed ^ mixed >> 31
 }
 
-/// Replaces the run's seed in the flags that a case has from the listing of its suite.
+/// Replaces the random seed `from` with `to` in a case, including in its seed flags.
 pub fn reseed(case: &mut TestCase, from: i64, to: i64) {
     if from == to {
         return;

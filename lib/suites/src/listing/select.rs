@@ -51,7 +51,7 @@ pub struct SelectionContext<'a> {
     pub directories: BTreeSet<String>,
     /// The directories that some kind recognizes as suites.
     pub known_suites: Vec<String>,
-    /// The known suites in which a file of `--expectations` selects tests.
+    /// The subset of `known_suites` in which an `--expectations` file selects tests.
     listed_suites: Vec<String>,
 }
 
@@ -105,7 +105,8 @@ impl<'a> SelectionContext<'a> {
         let mut tests = Vec::new();
         for path in &self.run.options.suites.expectations {
             let path = root.join(path);
-            // The file is read again later, which reports any error. A pipe would be empty by then.
+            // Ignore errors, which are reported when the file is read again later. Skip pipes, which can only
+            // be read once.
             if path.is_file()
                 && let Ok(bytes) = root.read(&path)
             {
@@ -250,7 +251,7 @@ impl<'a> SelectionContext<'a> {
         Ok(exclusions)
     }
 
-    /// Returns the selectors of one exclusion.
+    /// Converts one exclusion to selectors.
     fn excluded_by(&self, text: &str) -> Vec<TestSelector> {
         let is_kind_specific =
             self.known_suites.len() == 1 && self.kind_specific_selectors(text).is_some();
@@ -469,7 +470,7 @@ impl<'a> SelectionContext<'a> {
     }
 
     /// Returns the suites that run if none is specified: the `default` group plus the suites
-    /// that options define or a list selects, or else all suites.
+    /// that options define or in which an `--expectations` file selects tests, or else all suites.
     fn default_suites(&self) -> Vec<String> {
         let mut suites = self
             .run

@@ -33,9 +33,10 @@ pub struct Test<'a> {
     pub key: OpaqueTestKey,
     /// The outcomes that apply in all variants.
     pub outcomes: Outcomes,
-    /// Whether the setting `exclude` would skip the test instead of removing it.
+    /// Whether the user selected this test individually. If so, the `exclude` setting reports it as skipped
+    /// instead of removing it.
     pub is_named: bool,
-    /// Whether that setting skips it in all variants.
+    /// Whether the `exclude` setting skips the test in all variants.
     pub is_excluded: bool,
     /// The result of [`Self::strictness`], so that naming the test does not need its source.
     pub known_strictness: &'a OnceLock<Strictness>,

@@ -30,9 +30,10 @@ impl TestTree {
         Ok(())
     }
 
-    /// Returns what the selected suites take from the build.
+    /// Returns the parts of the build that the selected suites use.
     fn build_usage(&self) -> BuildUsage<'_> {
-        // The build of a checkout has only that checkout's programs.
+        // A V8 or Node.js build only contains the checkout's own programs, so `gtest` binaries are not
+        // expected to be inside it.
         let mut suites = Vec::new();
         if self.run.rules.layout == TreeLayout::Plain {
             suites.extend(self.suites.iter().map(|suite| suite.name.as_str()));

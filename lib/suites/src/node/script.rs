@@ -167,7 +167,7 @@ mod tests {
 
     /// Regression: Node 26 rejects `--always-turbofan`, so `--check-deopts` failed every test.
     #[test]
-    fn functions_are_only_optimized_with_a_flag_that_the_runner_passes() {
+    fn the_always_optimize_flag_is_detected_from_the_upstream_runner() {
         for flag in [Some("--always-opt"), Some("--always-turbofan"), None] {
             let runner = format!("node_args.append({:?})", flag.unwrap_or("--trace-opt"));
             let rules = NodeRunnerRules::from_scripts(Some(&runner), "");

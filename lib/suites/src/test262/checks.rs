@@ -27,7 +27,7 @@ pub struct HostCheckResult {
 }
 
 impl HostCheck {
-    /// Returns the name that such a test would have in test262, for the host's rules on directories.
+    /// Returns a test262 name for this check, so that the host's skip rules for directories can be applied to it.
     pub fn test_name(&self) -> &'static str {
         if self.title == INTL.title {
             "intl402/check"

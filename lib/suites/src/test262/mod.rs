@@ -172,7 +172,8 @@ impl Test262Loader {
             && let Some(why) = why_not_warm(warming, &host, &program).transpose()
         {
             warming.end();
-            // A setting is silently ignored where it cannot apply.
+            // Only warn if `--warm` is on the command line. A configured default is silently ignored if it
+            // cannot apply.
             if run.options.origins.is_typed(key!(Test262Options.warm)) {
                 warnings.push(why?);
             }

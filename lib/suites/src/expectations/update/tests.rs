@@ -538,7 +538,7 @@ fn a_list_only_gains_the_failures_that_the_own_machine_saw() {
 }
 
 #[test]
-fn a_result_that_was_not_checked_changes_no_list() {
+fn a_peer_result_without_a_cross_check_is_unreliable() {
     let report = TestReport {
         outcome: Pass,
         as_expected: false,

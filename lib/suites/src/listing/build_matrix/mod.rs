@@ -267,7 +267,7 @@ impl BuildMatrix {
         &self.gaps
     }
 
-    /// Returns the `TZ` variables that a rerun restores for single tests.
+    /// Returns the distinct `TZ` variables, as name and value, that a rerun restores for individual tests.
     pub fn restored_zones(&self) -> BTreeSet<(String, String)> {
         let restored = self.first().run.options.restored.values();
         restored
@@ -275,7 +275,8 @@ impl BuildMatrix {
             .collect()
     }
 
-    /// Whether a suite is excluded, or has no selected tests in other builds that it lacks in these.
+    /// Whether a test of `suite` that is missing from these builds cannot be selected in any other build
+    /// either. That is the case if the suite is excluded, or if its tests are not listed by a program.
     pub fn knows_tests_of(&self, suite: &str) -> bool {
         let tree = self.first();
         tree.selection_filters.is_dropped(suite)
@@ -294,7 +295,7 @@ impl BuildMatrix {
         !self.suites().all(|suite| suite.info.has_portable_results)
     }
 
-    /// Whether finding the selected tests takes a walk of a whole suite.
+    /// Whether finding the selected tests requires listing all tests of some suite.
     pub fn has_whole_suite(&self) -> bool {
         self.suites()
             .any(|suite| suite.filter.prefixes().any(str::is_empty))
@@ -361,8 +362,7 @@ impl BuildMatrix {
         self.instance(id)?.test.labels()
     }
 
-    /// Returns each reason with one of these origins for which tests have been skipped so far, and the
-    /// number of those tests.
+    /// Returns the number of tests skipped so far for each reason that has one of these `origins`.
     pub fn skip_counts(&self, origins: &[SkipOrigin]) -> BTreeMap<String, u64> {
         let mut counts = BTreeMap::new();
         for ((origin, reason), count) in self.trees().flat_map(|tree| tree.skipped.unsupported()) {
@@ -557,7 +557,7 @@ impl BuildMatrix {
         let mut made = instance.case_with_seed(seed);
         let name = match &mut made {
             Ok(case) => {
-                // The seed is among a server's arguments, so each test would need its own server.
+                // The seed is an argument of the fork server, so tests with different seeds cannot share a server.
                 case.has_fork_server &= !self.repeats.varies_seed() && !tree.has_mixed_seeds;
                 &mut case.name
             }

@@ -653,7 +653,8 @@ impl HostConfig {
     }
 }
 
-/// Parses the value of `cwd`. Any other directory outside the project might not exist on a peer.
+/// Parses the value of `cwd`, which must be `/` or a directory inside the project. Any other directory might
+/// not exist on a peer.
 fn working_directory(dir: String) -> Result<CommandArg, &'static str> {
     let is_plain = |part| matches!(part, Component::Normal(_) | Component::CurDir);
     if dir == ProcessSetup::TOP_DIR {

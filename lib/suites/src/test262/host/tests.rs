@@ -50,8 +50,8 @@ fn the_prelude_for_d8_needs_no_more_than_es2015() {
     }
 }
 
-/// Reports that the shells themselves printed (tests/conformance/README.md has their versions); those
-/// of d8 are put together from its source.
+/// Error output captured from real shells, whose versions are in tests/conformance/README.md. The samples for
+/// d8 were reconstructed from its source code.
 const REPORTS: [(&str, ErrorPhase, &str, &str); 26] = [
     (
         "qjs",

@@ -385,7 +385,7 @@ impl ShellProbe {
         results.into_iter().map(result).collect()
     }
 
-    /// Returns whether the host skips a test that is like this check.
+    /// Returns whether the host would skip a test with the same name, frontmatter and code as this check.
     fn is_skipped(&self, host: &HostConfig, check: &HostCheck) -> Result<bool, HostError> {
         let (_, source) = self.write_check(host, check, "check")?;
         let rule = host.skip_reason(check.test_name(), &source.matter, check.code.as_bytes());
@@ -489,7 +489,8 @@ impl ShellProbe {
         if draft.has("Symbol") {
             self.choose_module_sections(&mut draft)?;
         }
-        // A crash or a hang is a bug of the engine rather than a limit of its shell, so those tests still run.
+        // Only an ordinary failure means that the shell lacks `import()`. A crash or a hang is an engine bug,
+        // so the tests that use `import()` must still run.
         let imported = self.attempt(&draft.host()?, &checks::DYNAMIC_IMPORT)?;
         draft.lacks_dynamic_import = imported.is_some_and(|(judge, output)| {
             flotilla_judge::judge(&judge, &output, None).outcome == Outcome::Fail

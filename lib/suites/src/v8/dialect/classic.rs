@@ -1,6 +1,6 @@
 //! The rules of V8 5.0 to 6.5, whose runner has no test processors.
 //!
-//! The classic runner has faults that are not reproduced. In `runner`:
+//! V8's classic runner has bugs that are not reproduced. In `runner`:
 //!
 //! - `--slow-tests=run` and `--pass-fail-tests=run` select the matching tests instead of nothing.
 //! - A test that is selected both by a prefix and by its name runs only once.

@@ -100,7 +100,7 @@ pub struct V8Dialect {
     pub lines_skip_hashes: bool,
     /// Whether the webkit and inspector judges ignore all warnings about unknown flags (V8 15.6).
     pub lines_skip_unknown_flags: bool,
-    /// Whether it ignores the lines that start with `V8 is running with`.
+    /// Whether the webkit and inspector judges ignore lines that start with `V8 is running with`.
     pub lines_skip_banners: bool,
     /// Whether the webkit and inspector judges compare every block between `==` lines (V8 15.6).
     pub lines_every_block: bool,

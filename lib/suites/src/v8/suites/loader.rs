@@ -182,7 +182,7 @@ impl SuiteOpener<'_> {
         if suite.has_frontmatter() && !dir.join("data/test").is_dir() {
             unknown_path = None;
         }
-        // A suite's own judge is in a module that is named after it.
+        // A suite's own judge is in the `outproc` module that has the suite's name.
         let judge = match suite.rules.judging {
             JudgingMethod::Lines { comments: false } => EXPECTED_FILE_JUDGE,
             _ => name,
