@@ -1,4 +1,4 @@
-//! Feeds any bytes to the parser of a fork server's responses. A response lies within those bytes.
+//! Fuzzes the parser of a fork server's responses. The ranges in a parsed response must be within the input.
 
 #![no_main]
 

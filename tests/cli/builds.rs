@@ -1,7 +1,7 @@
-//! Which build a run tests, and under which name the history stores its results, for each layout and each
-//! origin of the settings.
+//! Checks which build a run tests, and the configuration name under which the history stores its results, for each
+//! project layout and source of settings.
 //!
-//! Users' histories have the names in the snapshots. If one changes, they lose their results.
+//! The names in the snapshots are keys in users' existing histories. Changing one loses the results stored under it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -19,12 +19,13 @@ esac
 case $* in *a.js*|*A.a*) echo "$0" >> "$FIXTURE/ran" ;; esac
 "#;
 
-/// Runs each row in a new project, and returns what it tested. A row is a command line. A word
-/// `ORIGIN:KEY=VALUE` is a setting of the `user`, the `project`, a `profile` or the `env`, and
-/// `$OUTSIDE` is a directory outside the project with the programs `e` and `interpreter`. A word
-/// `path:dir=DIR` adds a directory to `PATH`.
+/// Runs each row in a new project, and returns a transcript of what was tested.
 ///
-/// Each row runs again for each program that it has tested, which is then broken, and must not be green.
+/// A row is a command line with some special words. `ORIGIN:KEY=VALUE` adds a setting, where `ORIGIN` is `user`,
+/// `project`, `profile` or `env`. `path:dir=DIR` adds a directory to `PATH`. `$OUTSIDE` is a directory outside the
+/// project with the programs `e` and `interpreter`.
+///
+/// For each program in the project that a row ran, the row is repeated with that program broken, and must then fail.
 fn table(project: impl Fn() -> Fixture, rows: &[&str]) -> String {
     let outside = Fixture::empty();
     outside.program("e", PROGRAM);
@@ -178,7 +179,7 @@ fn an_engine_that_gets_the_build() {
         "path:dir=$OUTSIDE project:shell=interpreter profile:outdir=asan",
         "path:dir=$OUTSIDE project:shell=interpreter env:shell-dir=asan",
         "project:shell=$OUTSIDE/interpreter --outdir asan --shell $OUTSIDE/interpreter",
-        // Each of these may be another build of the engine.
+        // Each of these shells may be another build of the engine, so it must not be used to test `asan`.
         "project:shell=$OUTSIDE/interpreter --outdir asan",
         "path:dir=$OUTSIDE project:shell=e --outdir asan",
         "project:shell=build/e --outdir asan",

@@ -1,4 +1,4 @@
-//! `runs replay --against`: what a pull request changes, in the job summary and in a file.
+//! Tests `runs replay --against`, which reports a pull request's changes in the job summary and in a Markdown file.
 
 use insta::assert_snapshot;
 use support::runs::{command, runner, text};
@@ -58,7 +58,7 @@ fn the_summary_starts_with_both_scores_and_the_changed_files() {
 }
 
 #[test]
-fn a_long_list_is_cut_and_a_suite_without_a_score_has_counts() {
+fn a_long_list_is_truncated_and_an_unscored_suite_shows_pass_counts() {
     let tree = Fixture::empty();
     tree.file(
         "test/s/suite.toml",

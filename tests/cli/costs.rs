@@ -100,7 +100,7 @@ fn a_glob_selects_records_in_directories_that_it_does_not_search() {
 
 /// Runs `runner`, and returns the number of bytes that it read from histories.
 fn history_bytes_read(tree: &Fixture, args: &[&str]) -> u64 {
-    // With one process for each trace file, no call is split over two lines.
+    // `-ff` writes one trace file per process, so no system call is split over two lines.
     let traces = Fixture::empty();
     let mut strace = tree.in_environment("strace");
     strace
@@ -121,7 +121,7 @@ fn history_bytes_read(tree: &Fixture, args: &[&str]) -> u64 {
 
 #[test]
 #[ignore = "needs strace"]
-fn one_test_and_why_read_only_a_small_part_of_a_large_history() {
+fn a_single_test_run_and_the_why_command_read_little_of_a_large_history() {
     let tree = Fixture::with(&[("a", "true")]);
     assert_output(&tree.subcommand(&["--no-variants"]), 0, &[]);
     let history = tree.path("out/.flotilla/history.sqlite");

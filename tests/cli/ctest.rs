@@ -1,5 +1,5 @@
-//! The example for CTest, with a stand-in that prints its listing. `tests/conformance/harnesses.py`
-//! compares the example with the real program.
+//! Tests the example suite for CTest, with a fake `ctest` that prints a listing. `tests/conformance/harnesses.py`
+//! compares the example with the real `ctest`.
 
 use serde_json::{Value, json};
 use support::{Fixture, Ran, assert_output};
@@ -85,7 +85,7 @@ fn each_property_gives_ctests_verdict() {
 
 #[test]
 #[ignore = "needs python3"]
-fn a_test_that_cannot_be_honored_stays_red_and_blocks_no_other() {
+fn a_test_with_an_unsupported_property_always_fails_and_other_tests_still_run() {
     let tests = [
         ("a", "true", json!({})),
         ("b", "true", json!({ "DEPENDS": ["a"] })),

@@ -8,7 +8,8 @@ use support::{Fixture, Ran, assert_output, runner_path};
 
 const PASSES: &str = "/*---\nflags: [noStrict]\n---*/\n";
 
-/// A project without a checkout, and test262 with three commits. Each commit adds a test, and edits `a/first`.
+/// A project without a test262 checkout, and an upstream test262 repository with three commits. Each commit adds a
+/// test, and edits `a/first`.
 struct PinnedProject {
     tree: Fixture,
     upstream: Fixture,
@@ -182,7 +183,7 @@ fn no_local_change_or_commit_is_lost() {
 #[test]
 fn an_interrupted_fetch_can_be_repeated() {
     let project = PinnedProject::new(0);
-    // Interrupted before `git init`. Git must not take the project's repository instead.
+    // Interrupted before `git init`. Git must not fall back to the enclosing project's repository.
     fs::create_dir_all(project.tree.path("test262/.git")).unwrap();
     project.assert_fetches(0);
     // Killed during the download.

@@ -17,9 +17,9 @@ fn with_shell(tree: Fixture, script: &str) -> Fixture {
     tree
 }
 
-/// Regression: a probe's skips made the score partial, although it counts them as failed.
+/// Regression: tests that a probe skipped made the score partial, although the score counts them as failures.
 #[test]
-fn a_score_of_all_tests_is_whole_although_a_probe_skips_some() {
+fn tests_skipped_by_a_probe_do_not_make_the_score_partial() {
     let tree = with_shell(checkout(), "exec $JS \"$1\"");
     let is_partial = |words: &str| {
         let args = Vec::from_iter(words.split(' ').chain(["--conformance=badge.svg"]));

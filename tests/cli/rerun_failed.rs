@@ -1,11 +1,12 @@
-//! The rule of `--rerun-failed`, in everyday scenarios.
+//! Checks which tests `--rerun-failed` runs, and its exit code, in everyday scenarios.
 
 use std::fs;
 
 use support::{BUILD_CONFIG, Fixture, Ran, add_runner_to_path, assert_output, runs};
 
-/// A test of the suites `s` and `t`, and the engine of a V8 build. It logs its name, and fails if the
-/// file `NAME.fails` has a shell condition that holds. `$*` has its flags and its seed.
+/// A script that serves as each test of the suites `s` and `t`, and as the engine of a V8 build. It logs the test's
+/// name, and fails if the file `NAME.fails` contains a shell condition that is true. The condition can read the test's
+/// flags and seed from `$*`.
 const TEST: &str = r#"#!/bin/sh
 for word in "$0" "$@"; do case $word in *.js) name=$(basename "$word" .js);; esac; done
 [ "$name" ] || exit 0
@@ -14,7 +15,8 @@ run=$(grep -c "$name" "$FIXTURE/ran")
 ! { [ -e "$FIXTURE/$name.fails" ] && . "$FIXTURE/$name.fails"; }
 "#;
 
-/// The shell functions of the scenarios. `red` and `green` are runs, and `R` is a rerun.
+/// The shell functions of the scenarios. `red` and `green` run `runner` and expect it to fail or pass, and `R` runs
+/// `runner --rerun-failed`.
 const PRELUDE: &str = r#"set -e
 fail() { echo "${2:-true}" > "$1.fails"; }
 fail_with() { fail "$1" "case \"\$0 \$*\" in *$2*) ;; *) false;; esac"; }
@@ -65,8 +67,8 @@ fn shell(tree: &Fixture, script: &str) -> Ran {
     )))
 }
 
-/// Each scenario has its actions, its last command, the tests that this runs, its exit code, and a text that it
-/// prints. Without a text, it must print nothing to standard error.
+/// The setup commands, the command to check, the tests that it must run, its exit code, and text that it must print.
+/// If the text is empty, the command must print nothing to standard error.
 type Scenario = (&'static str, &'static str, &'static str, i32, &'static str);
 
 fn check(project: fn() -> Fixture, scenarios: &[Scenario]) {
@@ -119,15 +121,15 @@ fn everyday_scenarios() {
 
 #[test]
 #[rustfmt::skip]
-fn seeds_and_zones() {
+fn a_rerun_restores_random_seeds_and_time_zones() {
     check(project, &[
-        // Each test has its own, and keeps it for as long as it fails.
+        // Each test has its own stored seed, and keeps it for as long as it fails.
         ("fail_with a seed:7; fail_with c seed:8; red s --random-seed 7; red t --random-seed 8; red --rerun-failed",
          "R", "a c", 1, "2 failed"),
         ("fail_with a seed:77; red --random-seed 77", "R --random-seed 5", "a", 0, ""),
         ("fail_with a seed:77; red --random-seed 77; echo 'random-seed = 5' >> runner.toml", "R", "a", 1, ""),
         ("fail_with a seed:77; red --random-seed 77; green", "R 1", "a", 1, "Restored from the failures: --random-seed=77"),
-        // The seed of the second round fails.
+        // The test only fails with the second round's seed, so the rerun must restore that seed.
         ("fail a 'if [ $run = 2 ]; then echo \"$*\" > seed; fi; grep -qse \"$*\" seed'; red --random-seed-stress-count 3", "R", "a", 1, ""),
         ("fail a '[ \"$TZ\" = JST-9 ]'; (export TZ=JST-9; red); red --rerun-failed", "R", "a", 1, "TZ=JST-9"),
         ("fail a '[ \"$TZ\" = JST-9 ]'; (export TZ=JST-9; red)", "export TZ=UTC; R", "a", 0, ""),
@@ -138,7 +140,7 @@ fn seeds_and_zones() {
 
 #[test]
 #[rustfmt::skip]
-fn the_last_runs_failures_elsewhere() {
+fn failures_of_the_last_run_under_other_settings() {
     check(project, &[
         ("fail_with a --jit; red --variants default,jit", "R --no-variants", "", 0, "not rerun: 1 test"),
         ("fail_with a --jit; red --variants default,jit", "R t", "", 0, ""),
@@ -148,7 +150,7 @@ fn the_last_runs_failures_elsewhere() {
         ("green; fail_with a --x; red --extra-flags=--x; red --extra-flags=--x --rerun-failed", "R", "", 1, "--extra-flags=--x"),
         ("green; fail_with a --x; red --extra-flags=--x; fix a; R --extra-flags=--x", "R", "", 0, ""),
         ("fail_with a --x; red --extra-flags=--x", "R", "", 2, "--extra-flags=--x --rerun-failed"),
-        // A flaky test did not make that run red.
+        // The test was flaky with other flags, but that run passed, so the rerun has nothing to report.
         ("green; fail a '[ $run = 2 ]'; green --extra-flags=--x --retries 1", "R", "", 0, ""),
         ("fail c; red; rm -r test/t", "R", "", 0, "now deleted or skipped: t/c"),
         ("fail c; red; echo \"command = '{build}/e {file}'\" > test/t/suite.toml; echo \"files = '*.js'\" >> test/t/suite.toml", "R", "", 2, "needs a build"),
@@ -183,20 +185,20 @@ fn an_engine_in_path_is_the_same_through_every_link() {
 #[test]
 #[rustfmt::skip]
 fn after_a_run_was_killed() {
-    // The second test kills the runner once its record can be read.
+    // The second test kills `runner` as soon as `runs list` shows the run.
     const KILLED: &str = "fail a; fail b 'until runner runs list | grep -q running; do :; done; kill -KILL $PPID'
         green t; runner s >&2 || [ $? = 137 ]; fix a; fix b";
     check(project, &[
         (KILLED, "R t", "", 1, "never reached"),
         (KILLED, "green; R", "a b c", 0, "No tests to rerun"),
-        // A run in progress has no end either.
+        // A run in progress also lacks a final event, but must not be mistaken for a killed run.
         ("green; fail c '! runner --rerun-failed'", "runner t", "c", 0, ""),
     ]);
 }
 
 #[test]
 #[rustfmt::skip]
-fn without_a_chosen_build_that_of_the_latest_run_is_used() {
+fn the_build_defaults_to_that_of_the_latest_run() {
     const RED: &str = "echo \"variants = 'default'\" > runner.toml; green --outdir out/release; fail_with a debug/d8; red --outdir out/debug";
     const NOTE: &str = "using --outdir out/debug, as in the latest run";
     check(v8, &[
@@ -271,7 +273,7 @@ fn the_joint_history_of_several_builds_is_still_rerun() {
 }
 
 #[test]
-fn a_history_that_runs_cannot_write_has_no_green_rerun() {
+fn a_rerun_cannot_pass_if_the_history_is_not_writable() {
     let tree = v8();
     assert_output(&shell(&tree, "green; R"), 0, &["No tests to rerun"]);
     let file = tree.path("out/release/.flotilla/history.sqlite");

@@ -391,7 +391,7 @@ fn a_tilde_is_the_home_directory_before_a_path_is_checked() {
         &["1 failed"],
     );
     assert!(home.path("r.xml").exists());
-    // The repository shares this file, which must not reach the user's own.
+    // The project's `runner.toml` comes from the repository, so it must not access the user's home directory.
     assert_output(
         &with("junit = '~/r.xml'", ""),
         2,
@@ -401,7 +401,7 @@ fn a_tilde_is_the_home_directory_before_a_path_is_checked() {
 }
 
 #[test]
-fn the_setting_exclude_hides_nothing_that_was_named() {
+fn an_explicitly_selected_test_is_reported_if_the_exclude_setting_skips_it() {
     for exclusion in ["s/b", "s/b*", "s/b (default)", "s"] {
         let tree = project(&format!("exclude = '{exclusion}'"), "");
         tree.file("test/s/b.js", "");

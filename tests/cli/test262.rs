@@ -146,10 +146,11 @@ fn node_runs_scripts_and_modules_as_the_built_in_shell_does() {
     assert_eq!(compared, 3 + 2 + 2 * 4, "{}", ran.all());
 }
 
-/// Regression: `import.source()` got a namespace, and warm tests got the main realm's constructor.
+/// Regression: `import.source()` returned a module namespace, and warm tests got the main realm's
+/// `AbstractModuleSource`.
 #[test]
 #[ignore = "needs node"]
-fn node_has_the_source_phase_cold_and_warm() {
+fn node_supports_source_phase_imports_in_cold_and_warm_runs() {
     let tree = checkout();
     tree.file("test/x/module_FIXTURE.js", "throw 'it was evaluated';");
     tree.file(

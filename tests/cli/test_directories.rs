@@ -12,7 +12,8 @@ echo "[ RUN      ] $name"
 echo "[       OK ] $name"
 "#;
 
-/// Writes a file with a fixed name, and checks it once both tests have done so.
+/// A test script that writes a file with a fixed name in `TMPDIR`, waits until the other test has done the same, and
+/// checks that its file was not overwritten.
 const USES_A_FIXED_NAME: &str = r#"set -e
 [ "$TMPDIR/" = "$TEST_TMPDIR" ]
 echo $$ >"$TMPDIR/file"
@@ -72,7 +73,7 @@ fn a_test_finds_nothing_of_the_previous_one_in_its_temporary_directory() {
 }
 
 #[test]
-fn other_suites_and_those_that_name_a_variable_keep_the_users_directory() {
+fn tmpdir_is_inherited_without_fresh_dir_or_if_the_suite_configures_test_tmpdir() {
     for settings in [
         "",
         "fresh-dir = true\nunset-env = ['TEST_TMPDIR']",
@@ -86,7 +87,7 @@ fn other_suites_and_those_that_name_a_variable_keep_the_users_directory() {
 
 #[test]
 fn a_temporary_directory_that_cannot_be_created_is_an_infrastructure_error() {
-    // The first test leaves a file in its place.
+    // The first test replaces the parent of its temporary directory with a file.
     let tree = binary("", r#"dir=${TMPDIR%/*}; rm -r "$dir"; touch "$dir""#);
     let ran = tree.run(&["-j1"]);
     assert_output(

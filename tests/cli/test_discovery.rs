@@ -402,7 +402,7 @@ fn names_that_are_not_utf8_are_refused_with_their_bytes() {
 }
 
 #[test]
-fn each_suite_has_its_own_locale_unless_the_caller_names_one() {
+fn each_suite_has_its_own_locale_unless_env_passes_one() {
     let tree = own(&[("lang", "echo \"own $LANG ${LC_TIME-}.\"; exit 1")]);
     tree.test("lang", "echo \"v8 $LANG.\"; exit 1");
     let run = |args: &[&str]| {
@@ -433,7 +433,7 @@ fn a_broken_link_to_a_directory_is_an_error_in_every_kind_of_suite() {
 }
 
 #[test]
-fn the_lock_of_an_editor_is_no_test() {
+fn an_editors_lock_file_is_not_a_test() {
     let tree = own(&[("d/a", "")]);
     symlink("ada@laptop.42", tree.path("test/own/d/.#a.sh")).unwrap();
     assert_output(&tree.run(&["own"]), 0, &["1 test: 1 passed"]);

@@ -1,4 +1,4 @@
-//! A run outlives its own machine's daemon, and connects to the next one.
+//! Checks that a run survives a restart of the local daemon, and reconnects to the new daemon.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -15,7 +15,7 @@ use crate::harness::{Cluster, Polls};
 use crate::run::{Gate, Ran, cluster, gated_tree, open, options, peers};
 
 const TESTS: usize = 400;
-/// The number of further tests, which fail.
+/// The number of failing tests, in addition to `TESTS`.
 const FAILURES: usize = 4;
 const SLOTS: u16 = 3;
 const ABSENCE: &str = "revocations no longer reach this run";
@@ -41,8 +41,8 @@ fn assert_verdicts(ran: &Ran) {
     }
 }
 
-/// Runs tests with two peers. Once a test has finished, `meanwhile` gets the cluster. The run can
-/// finish after a notice that contains `until`.
+/// Runs tests with two peers, and calls `meanwhile` once the first test has finished. The run is blocked from
+/// finishing until it emits a notice that contains `until`.
 async fn run_while(until: &'static str, meanwhile: impl AsyncFnOnce(&mut Cluster)) -> Ran {
     let (fixture, gate) = tree_with_failures();
     let tree = open(&fixture, 60);

@@ -1,4 +1,4 @@
-//! Files that git ignores only leave this machine if something names them, whoever asks.
+//! Checks that git-ignored files are only sent if the settings refer to them, however the user consented to sending.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -29,7 +29,7 @@ fn listing(tree: &Fixture, args: &[&str]) -> String {
     Ran(runner.output().unwrap()).all()
 }
 
-/// Runs the tests on a worker alone.
+/// Runs the tests on a worker, and none locally.
 fn on_worker(tree: &Fixture, args: &[&str]) -> Ran {
     let store = Fixture::empty();
     let worker = format!(
@@ -109,7 +109,7 @@ fn the_advice_for_a_missing_directory_works_as_printed() {
     tree.file("test/s/suite.toml", [SUITE, advice].concat());
     assert_output(&on_worker(&tree, &[]), 0, &["1 passed"]);
 
-    // No advice has the key.
+    // The hint must not suggest an `inputs` line if only plain files, such as the secret key, are omitted.
     tree.file("test/s/a.sh", "false");
     let ran = on_worker(&tree, &["--inputs=cache"]);
     assert_output(&ran, 1, &["not sent to other machines: 0.o, "]);
@@ -117,7 +117,7 @@ fn the_advice_for_a_missing_directory_works_as_printed() {
 }
 
 #[test]
-fn the_hint_names_no_directory_that_is_sent_or_inside_another() {
+fn the_omitted_paths_hint_lists_no_sent_or_nested_directory() {
     let tree = project("inputs = ['data/table']");
     tree.file(".gitignore", "*.o\n/data\n/cache\n");
     tree.file("data/table", "");
@@ -127,7 +127,7 @@ fn the_hint_names_no_directory_that_is_sent_or_inside_another() {
 }
 
 #[test]
-fn what_is_left_out_is_named_if_the_engine_cannot_start_without_it() {
+fn omitted_paths_are_reported_if_the_engine_fails_to_start() {
     let tree = project("");
     tree.file(".gitignore", "/cache\n/build\n");
     tree.file("test/s/suite.toml", "files = '*.sh'");
@@ -144,7 +144,7 @@ fn what_is_left_out_is_named_if_the_engine_cannot_start_without_it() {
 }
 
 #[test]
-fn only_a_script_before_the_test_brings_its_directory() {
+fn a_scripts_directory_is_sent_only_if_the_script_precedes_the_test_file() {
     let tree = project("");
     tree.file(".gitignore", "/cache\n/out\n/gen\n/private\n");
     for file in [
@@ -166,7 +166,7 @@ fn only_a_script_before_the_test_brings_its_directory() {
 }
 
 #[test]
-fn an_excluded_suite_stays_here_and_the_others_leave() {
+fn an_excluded_suite_runs_locally_and_the_others_are_distributed() {
     let tree = project("distribute = true\n");
     tree.file("test/t/b.sh", "");
     tree.file("test/t/suite.toml", [SUITE, "distribute = true"].concat());
@@ -181,7 +181,7 @@ fn an_excluded_suite_stays_here_and_the_others_leave() {
 }
 
 #[test]
-fn a_checkout_of_mercurial_stays_until_its_root_is_passed() {
+fn a_mercurial_checkout_is_only_sent_with_an_explicit_root() {
     let tree = project("distribute = true\n");
     fs::rename(tree.path(".git"), tree.path(".hg")).unwrap();
     let message = listing(&tree, &[]);
@@ -211,7 +211,7 @@ fn a_nested_repository_decides_what_it_ignores() {
 }
 
 #[test]
-fn a_root_that_is_ignored_has_only_its_own_rules() {
+fn a_root_ignored_by_an_outer_repository_uses_only_its_own_gitignore() {
     let outer = project("");
     outer.file(".gitignore", "*\n");
     outer.file("inner/.gitignore", "*.key\n");
@@ -275,7 +275,7 @@ fn a_checkout_of_node_sends_no_untracked_file_from_outside_its_tests() {
     ] {
         tree.file(file, "");
     }
-    // A repository of its own is no more published than any other untracked directory.
+    // Files that an untracked nested repository tracks are not part of Node's public sources, so they aren't sent.
     tree.git_in(&tree.path("repro"), &["init"]);
     tree.git_in(&tree.path("repro"), &["add", "--all"]);
     let listing = listing(&tree, &[]);
@@ -294,7 +294,7 @@ fn a_checkout_of_node_sends_no_untracked_file_from_outside_its_tests() {
 }
 
 #[test]
-fn a_link_that_is_not_sent_is_only_named_if_it_could_explain_a_failure() {
+fn an_unsent_symlink_is_only_reported_after_a_failure() {
     let tree = project("");
     let outside = Fixture::empty();
     std::os::unix::fs::symlink(outside.root(), tree.path("test/s/tools")).unwrap();
@@ -306,7 +306,7 @@ fn a_link_that_is_not_sent_is_only_named_if_it_could_explain_a_failure() {
 }
 
 #[test]
-fn peers_lists_the_ignored_files_that_leave_without_the_verbose_option() {
+fn the_peers_command_lists_sent_ignored_files_even_without_verbose() {
     let tree = project("distribute = true\n");
     tree.file(".gitignore", "*.pem\n/cache\ngenerated/\n");
     for file in ["net/key.pem", "excluded.pem", "generated/table"] {
@@ -333,7 +333,7 @@ fn a_file_that_a_nested_repository_tracks_is_sent_although_it_is_hidden() {
 }
 
 #[test]
-fn a_suite_that_refers_to_a_private_file_stays_until_that_is_an_input() {
+fn a_suite_that_refers_to_a_private_file_runs_locally_unless_the_file_is_an_input() {
     let tree = project("distribute = true\nenv = { KEY = '{suite}/id' }\n");
     write_settings(&tree, "test/s/id", "", 0o600);
     tree.file("test/s/a.sh", "cat \"$KEY\"");

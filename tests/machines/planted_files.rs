@@ -70,7 +70,7 @@ fn prose() -> impl Strategy<Value = String> {
     vec(word, 1..4).prop_map(|words| format!("see https://example.org/1 {}", words.join(" ")))
 }
 
-/// Whether the rule sends a file, if `inputs` has `data`.
+/// Whether the documented rule sends a file, given that `inputs` contains `data`.
 fn is_sent(dir: &str, name: &str, files: &PlantedFiles) -> bool {
     let file = files[&(dir, name)];
     let is_ignored_dir = dir.starts_with("build/") || dir.ends_with("generated/");

@@ -62,7 +62,7 @@ fn an_unsent_variable_of_the_engine_keeps_discovered_peers_out() {
         0,
         &["all tests run on this machine: other machines would lack MYJS_GC"],
     );
-    // Without a request, the reason comes when the peer would have joined: before the test can end.
+    // Without `--network`, the notice appears when the peer would have joined. The test waits for that notice.
     tree.file(
         "test/s/b.sh",
         "until grep -q notice.*MYJS_GC events; do sleep 0.05; done",
@@ -96,7 +96,7 @@ fn an_unsent_variable_of_the_engine_keeps_discovered_peers_out() {
 
 #[test]
 #[ignore = "needs root"]
-fn only_a_named_locale_keeps_an_own_suite_off_a_discovered_peer() {
+fn only_an_explicit_locale_keeps_a_custom_suite_off_a_peer_that_lacks_it() {
     let (own, _peers) = with_discovered(&["spare"]);
     let tree = project("sh");
     let here =
@@ -140,8 +140,8 @@ fn only_a_named_locale_keeps_an_own_suite_off_a_discovered_peer() {
     );
 }
 
-/// Compiles `main` into a program that links zlib, and returns the prefix of a command that gets another
-/// version of that library than peers.
+/// Compiles `main` into a program that links zlib. Returns a command prefix under which the program loads a different
+/// version of zlib than it does on peers.
 fn with_other_zlib(tree: &Fixture, program: &str, main: &str) -> String {
     let headers = "#include <stdlib.h>\n#include <unistd.h>";
     tree.file(
@@ -204,7 +204,7 @@ fn another_version_of_a_system_library_keeps_a_discovered_peer_out() {
     let sent = run(&advice(&kept_out.all(), "--inputs"));
     assert_output(&sent, 0, &["spare joined"]);
     assert!(!sent.all().contains("instead of"), "{}", sent.all());
-    // That would leave out all other peers, so it must not be advised.
+    // `--peer` would exclude all other peers, so the message must not suggest it.
     assert!(!kept_out.all().contains("--peer"), "{}", kept_out.all());
     let named = run(&["--peer=spare"]);
     assert_output(&named, 0, &["spare joined", "instead of libz.so.1.999"]);

@@ -43,20 +43,20 @@ pub struct ShipmentContents {
     pub named: BTreeSet<PathBuf>,
     /// The named places at or below a symlink that leads out of the project.
     pub linked: BTreeSet<PathBuf>,
-    /// The other files and directories, which may vanish before they are read.
+    /// The files and directories to send besides `named` and `linked`. They may vanish before they are read.
     pub listed: BTreeSet<PathBuf>,
-    /// The suites, each as the number of its build and its name.
+    /// The build index and the name of each suite.
     pub suites: Vec<(u32, String)>,
-    /// The real paths of the `inputs`, whose hidden and private files are sent.
+    /// The real paths of the entries of `inputs`. Hidden and private files at or below these paths are sent too.
     pub declared: BTreeSet<PathBuf>,
-    /// The hidden and private files that one suite refers to. The suite can only leave if they are sent.
+    /// The hidden and private files that one suite refers to. The suite can only run on peers if they are all sent.
     pub doubtful_files: BTreeSet<PathBuf>,
     /// Every file, symlink and directory that is sent. Empty until the project has been listed.
     pub files: HashSet<PathBuf>,
 }
 
 impl ShipmentContents {
-    /// Returns what one suite needs, with the user's `inputs`. The project is not listed yet.
+    /// Returns the paths that one suite needs, including the user's `inputs`. `files` is still empty.
     pub fn of_suite(
         project: &ProjectSettings,
         mut inputs: PeerInputs,
@@ -93,7 +93,7 @@ impl ShipmentContents {
         let declared = inputs.declared.iter().chain(&project.included);
         let declared = declared.flat_map(|path| root.join(path).real_path());
         let mut contents = Self {
-            // Like any other path that names the root, such an input only stands for the project.
+            // An input that resolves to the root or its ancestor must not expose all of the project's hidden files.
             declared: declared.filter(|real| !root.starts_with(real)).collect(),
             inputs,
             extent,
@@ -103,7 +103,7 @@ impl ShipmentContents {
             contents.name(root, &path, exclusions);
         }
         let mut mentions = contents.add_mentions(root, exclusions);
-        // A setup would create the mentioned files on peers too.
+        // A setup command or service may create the mentioned files on the peer, so don't require sending them.
         if contents.inputs.has_setup {
             mentions.clear();
         }
@@ -118,8 +118,10 @@ impl ShipmentContents {
         contents
     }
 
-    /// Lists the paths that the suite mentions, unless they are hidden. They aren't required to last, since some
-    /// are outputs. Returns the mentions that peers depend on.
+    /// Adds the non-hidden paths in the suite's arguments and variables to `listed`, if the whole project is sent.
+    ///
+    /// They don't go into `named`, because some are outputs that may be deleted before they are read. Returns the
+    /// mentioned paths that tests may need on peers.
     fn add_mentions(&mut self, root: &Path, exclusions: &[ExclusionPattern]) -> BTreeSet<PathBuf> {
         let mut mentions = mentioned_places(&self.inputs.mentions, root);
         if self.extent != SendScope::Whole {
@@ -127,7 +129,7 @@ impl ShipmentContents {
             return mentions;
         }
         let named = std::mem::take(&mut self.named);
-        // Programs are sent in another way, also from outside the project.
+        // Skip the suite's programs. They are sent separately, even from outside the project.
         let programs = self.inputs.programs.keys();
         let programs = BTreeSet::from_iter(programs.flat_map(|path| path.real_path()));
         for place in &mentions {
@@ -140,7 +142,7 @@ impl ShipmentContents {
             }
         }
         self.listed = std::mem::replace(&mut self.named, named);
-        // A visible link may lead to a hidden file.
+        // Include the targets of symlinks, which are in `listed`: a visible link may point to a hidden file.
         &mentions | &self.listed
     }
 

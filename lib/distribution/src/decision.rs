@@ -18,12 +18,12 @@ use crate::platforms::{PlatformContents, merge_by_platform};
 use crate::project::{CandidateSuite, CheckoutQueries, ExcludedPattern, ProjectSettings};
 use crate::sent_files::PrivateFileRule;
 
-/// Which suites of a run may leave this machine. [`shipments`](Self::shipments) selects their files.
+/// Which suites of a run may run on other machines. [`shipments`](Self::shipments) selects their files.
 #[derive(Default)]
 pub struct DistributionPlan {
     /// The suites that stay here.
     pub local_suites: Vec<LocalSuite>,
-    /// Whether a suite only leaves because the run asks for other machines.
+    /// Whether any suite is distributed only because the user explicitly requested other machines.
     pub needs_request: bool,
     /// The entries of `inputs` that have no effect.
     pub unused_inputs: BTreeSet<UserNotice>,
@@ -129,7 +129,7 @@ impl DistributionPlan {
         })
     }
 
-    /// Returns the number of architectures that get their own files. It is zero if all suites stay here.
+    /// Returns the number of architectures that get their own set of files, or zero if no suite is distributed.
     pub fn platform_count(&self) -> usize {
         self.platforms.len()
     }
@@ -152,8 +152,9 @@ impl DistributionPlan {
         }
     }
 
-    /// Removes the suites that refer to a hidden or private file which is not sent. The project is only
-    /// listed if a suite refers to such a file at all.
+    /// Moves the suites that refer to an unsent hidden or private file from `suites` to `local_suites`.
+    ///
+    /// Listing the project is slow, so it is skipped unless a suite refers to a hidden or private file.
     fn keep_incomplete_suites_here(
         &mut self,
         lister: ProjectFileLister<'_>,
@@ -214,7 +215,7 @@ impl DistributionPlan {
         Ok(())
     }
 
-    /// Returns the user's exclusions, and notes those that have no effect.
+    /// Compiles the user's exclusions, and adds those from the command line that match no file to `unused_inputs`.
     fn exclusions(
         &mut self,
         project: &ProjectSettings,

@@ -4,21 +4,20 @@
 //! if that file is missing. So everything is sent, except for what is known to belong to a build
 //! tool or to another build. A wrong guess then costs bytes instead of a verdict.
 //!
-//! The directories that the engine's symlinks lead to are sent too. That includes a hidden
-//! directory, but for a `setup` or `service` only if it is a Python virtual environment. A script
-//! counts as an engine if it comes before `{file}` in a command, and is executable or has the
-//! extension of a scripting language.
+//! The directories that the engine's symlinks point into are sent too, even if they are hidden. For a `setup` or
+//! `service` program, a hidden directory is only sent if it is a Python virtual environment. A script is treated like
+//! an engine if it comes before `{file}` in a command, and is executable or has the extension of a scripting language.
 //!
-//! V8's and Node's checkouts leave out their builds. Elsewhere, if the engine is a native program,
-//! these are left out:
+//! In a checkout of V8 or Node, the build directories are omitted. In other projects, the following directories are
+//! omitted if the engine is a native program:
 //!
-//! - Builds beside the engine's, such as `out/debug` beside `out/release`. They have a program of
-//!   the same name, or both have a `CMakeCache.txt`, `build.ninja` or `config.status`.
+//! - Sibling builds, such as `out/debug` beside `out/release`. A directory is a sibling build if it contains a
+//!   program with the engine's name, or if both builds have a `CMakeCache.txt`, `build.ninja` or `config.status`.
 //! - `CMakeFiles` in the engine's top-level directory.
 //! - Cargo's `deps`, `build`, `incremental` and `.fingerprint`, and its other profiles.
 //!
-//! From an omitted directory, peers still get the engine's libraries, the targets of symlinks in
-//! its directory, and the paths that a suite mentions.
+//! Even from an omitted directory, peers get the engine's libraries, the targets of symlinks in the engine's
+//! directory, and the paths that a suite mentions.
 
 use std::path::{Path, PathBuf};
 
@@ -64,8 +63,9 @@ fn is_intermediate(dir: &Path, parent: &Path, engines: &[PathBuf]) -> bool {
 
 /// Whether `dir` is like `target/release` or `target/TRIPLE/release`.
 fn is_cargo_profile(dir: &Path) -> bool {
-    // A copy of a build may have only `deps`, which is a common name. Cargo tags the directory around it, but only
-    // if Cargo has created that directory. Meson tags its builds as well.
+    // Cargo's lock files and `.fingerprint` identify a profile, but a copied build may have only `deps`. That name is
+    // common, so also require the `CACHEDIR.TAG` that Cargo writes when it creates the parent directory. Meson writes
+    // that tag too, so rule out a parent with `build.ninja`.
     contains_any(dir, &[".cargo-lock", ".cargo-build-lock", ".fingerprint"])
         || dir.join("deps").exists()
             && dir.with_file_name("CACHEDIR.TAG").exists()

@@ -1,8 +1,9 @@
 //! Decides which environment variables tests get on other machines. The environment contains
-//! secrets, so only well-known variables, switches and those of `--env` are sent, and values are never printed.
+//! secrets, so only well-known variables, on/off switches and the variables listed with `--env` are sent. Values are
+//! never printed.
 //!
-//! An unsent variable that starts with the engine's name keeps discovered peers out, unless the
-//! engine is the shell of a shipped host, whose variables are known.
+//! If an unsent variable starts with the engine's name, such as `MYJS_GC`, it may affect the results, so discovered
+//! peers are not used. This doesn't apply to the shells that Flotilla ships a host for, whose variables are known.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -28,8 +29,8 @@ pub struct PeerEnvironment {
 }
 
 impl PeerEnvironment {
-    /// Sorts the variables that local tests get. `requested` are the names from `--env`, and
-    /// `has_only_v8_suites` is whether all selected suites are V8's own.
+    /// Classifies the environment variables of local tests by whether they are sent. `requested` are the names from
+    /// `--env`, and `has_only_v8_suites` is whether all selected suites are V8's own.
     pub fn new(
         variables: Vec<(OsString, OsString)>,
         requested: &[String],
@@ -44,7 +45,8 @@ impl PeerEnvironment {
                 continue;
             };
             let is_local = refers_to_this_machine(&name, &value);
-            // Editors set NODE_OPTIONS in their terminals, and V8's programs never read it.
+            // Editors set NODE_OPTIONS in their terminals. V8's programs never read it, so it must not force V8's
+            // suites to run locally.
             if is_local && !(has_only_v8_suites && name == "NODE_OPTIONS") {
                 sorted.local_only.push(name.clone());
             }
@@ -69,8 +71,8 @@ impl PeerEnvironment {
         sorted
     }
 
-    /// Adds the project's suppressions files that these variables or a suite name to `inputs`. The
-    /// option says what such a file is for, so it is sent even if it is hidden.
+    /// Adds the project's sanitizer suppressions files to `inputs`, if the sent variables or the suite refer to them.
+    /// The `suppressions` option shows that such a file is needed, so it is sent even if it is hidden.
     pub(crate) fn add_suppressions(&self, inputs: &mut PeerInputs, root: &Path) {
         let values = self.sent.iter().map(|(_, value)| value);
         for options in values.chain(&inputs.mentions) {
@@ -165,8 +167,8 @@ fn is_well_known(name: &str) -> bool {
 /// Whether a variable only turns something on or off. Such a value is no secret, and any engine may read it.
 fn is_switch(name: &str, value: &str) -> bool {
     const VALUES: [&str; 8] = ["0", "1", "true", "false", "on", "off", "yes", "no"];
-    // These describe a login or a scheduler's job. They vary between otherwise identical runs, so Remote Execution's
-    // cache would miss.
+    // Variables with these prefixes describe a login session or a scheduler's job. They vary between otherwise
+    // identical runs, so sending them would cause misses in the Remote Execution cache.
     const SESSION_PREFIXES: [&str; 20] = [
         "XDG_",
         "SSH_",
@@ -210,8 +212,10 @@ fn refers_to_this_machine(name: &str, value: &str) -> bool {
     }
 }
 
-/// Returns the likely prefix of an engine's own variables, such as `MYJS_`. The shells of the shipped
-/// hosts have none: what they read is well known, while tools set many others, such as `D8_PATH`.
+/// Returns the likely prefix of an engine's own variables, such as `MYJS_`.
+///
+/// Returns `None` for the shells that Flotilla ships a host for. The variables that they read are well known, and
+/// other tools set unrelated variables with the same prefix, such as `D8_PATH`.
 fn variable_prefix(engine: &TestProgram) -> Option<String> {
     let TestProgram::Shell(path) = engine else {
         return None;
@@ -265,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_unknown_shell_has_variables_of_its_own() {
+    fn only_an_unknown_shell_has_a_variable_prefix() {
         for (shell, prefix) in [
             ("build/my-js", Some("MY_JS_")),
             ("build/json-vm", Some("JSON_VM_")),
@@ -315,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn node_options_keep_every_suite_here_but_those_of_v8() {
+    fn machine_specific_node_options_force_a_local_run_except_for_v8_suites() {
         let variables = [("NODE_OPTIONS", "--require /editor/hook.js")];
         assert_eq!(sorted(&variables, false).local_only, ["NODE_OPTIONS"]);
         let of_v8 = sorted(&variables, true);

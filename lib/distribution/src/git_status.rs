@@ -1,11 +1,11 @@
 //! Determines whether git tracks or ignores a file.
 //!
-//! Git lists the files that it does not ignore, and every other file is treated as ignored. So a file that
-//! appears after the query is never sent by mistake. Git's list of ignored files could not promise that, and
-//! is also incomplete before version 2.32.
+//! This module queries git for the files that are not ignored, and treats every other file as ignored. A file that is
+//! created after the query is therefore never sent by mistake. Querying for the ignored files instead would miss such
+//! a file, and that list is also incomplete before git 2.32.
 //!
-//! Without git's answer, as in an unpacked archive, no file is tracked, and this module reads `.gitignore` files,
-//! `.git/info/exclude` and the user's global ignore file itself.
+//! If git fails or there is no repository, as in an unpacked archive, all files are treated as untracked. This module
+//! then reads `.gitignore` files, `.git/info/exclude` and the user's global ignore file itself.
 
 use std::collections::HashMap;
 use std::fs::FileType;
@@ -18,7 +18,7 @@ use ignore::{IncrementalIgnore, WalkBuilder};
 use crate::places::{is_never_sent, typed_children};
 use crate::project::{CheckoutQueries, GitFailure};
 
-/// What git says about a file. A directory has the highest status among its files.
+/// Whether git ignores or tracks a file. A directory has the highest status among its files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum GitStatus {
     Ignored,
@@ -34,12 +34,12 @@ pub enum GitAnswer {
     Failed,
 }
 
-/// The root, a nested repository, or a directory outside the project that a symlink leads to.
+/// A directory tree with its own git listing: the root, a nested repository, or a symlinked directory.
 struct WorkTree {
-    /// The place of its top directory.
+    /// The tree's top directory, relative to the project's root.
     top: PathBuf,
     answer: GitAnswer,
-    /// The entries that git has listed, by place. A nested repository is a single entry.
+    /// The entries that git has listed, by root-relative path. A nested repository is a single entry.
     files: HashMap<PathBuf, GitStatus>,
     /// The directories that contain those entries.
     dirs: HashMap<PathBuf, GitStatus>,
@@ -47,7 +47,7 @@ struct WorkTree {
 }
 
 impl WorkTree {
-    /// Whether an ignore file has a pattern for this place.
+    /// Whether a pattern in an ignore file matches this root-relative path.
     fn matches(&mut self, place: &Path, is_dir: bool) -> bool {
         let below = place.trim_prefix(&self.top);
         let mut matchers = self.matchers.iter_mut();
@@ -61,8 +61,8 @@ pub struct GitDirectory {
     /// The index of its work tree.
     tree: usize,
     pub answer: GitAnswer,
-    /// Whether git ignores the directory as a whole, as it does a build. It is not enough that all current
-    /// files are ignored, since a directory may contain nothing but a secret.
+    /// Whether an ignore pattern covers the whole directory, as is usual for a build directory. It is not enough that
+    /// each current file is ignored, since the directory's only file may be an ignored secret.
     pub is_wholly_ignored: bool,
 }
 
@@ -94,7 +94,7 @@ impl<'a> GitStatuses<'a> {
         if let Some(&status) = tree.files.get(place).or_else(|| tree.dirs.get(place)) {
             return status;
         }
-        // Git lists neither empty directories nor special files, so only the patterns can decide about those.
+        // Git lists neither empty directories nor special files, so check those against the ignore patterns.
         let is_unlisted = dir.answer == GitAnswer::Listed && has_file(self.root, place, kind);
         if is_unlisted || tree.matches(place, kind.is_dir()) {
             GitStatus::Ignored
@@ -103,7 +103,7 @@ impl<'a> GitStatuses<'a> {
         }
     }
 
-    /// Returns the outermost ignored place that is `place`, or contains it.
+    /// Returns the outermost ignored path among `place` and its ancestors.
     pub fn ignored_around<'p>(&mut self, place: &'p Path) -> Option<&'p Path> {
         let parts = Vec::from_iter(place.ancestors().filter(|part| !part.is_empty()));
         parts.into_iter().rev().find(|part| {
@@ -112,7 +112,7 @@ impl<'a> GitStatuses<'a> {
         })
     }
 
-    /// Returns the facts about the directory at `dir`.
+    /// Returns git's information about the directory `dir`, and caches it.
     pub fn directory(&mut self, dir: &Path) -> GitDirectory {
         if let Some(&known) = self.dirs.get(dir) {
             return known;
@@ -122,7 +122,8 @@ impl<'a> GitStatuses<'a> {
             Some(parent) if !is_repository(&path) && !path.is_symlink() => {
                 let outer = self.directory(parent).tree;
                 if self.trees[outer].files.contains_key(dir) {
-                    // Git says nothing about the files in a submodule that was copied without its repository.
+                    // Git lists `dir` as one entry: it is a submodule that was copied without its repository. Its
+                    // files aren't listed, so treat it as a tree without a repository.
                     self.add_tree(dir, &path, Ok(None))
                 } else {
                     outer
@@ -137,7 +138,8 @@ impl<'a> GitStatuses<'a> {
         let found = GitDirectory {
             tree: index,
             answer: tree.answer,
-            // A build may have its own `.gitignore` with `*`, so test an arbitrary name instead of the directory.
+            // A build directory may ignore itself with its own `.gitignore` containing `*`. That pattern doesn't match
+            // the directory, so test an arbitrary file name inside it.
             is_wholly_ignored: dir != tree.top
                 && !tree.dirs.contains_key(dir)
                 && tree.matches(&dir.join("any-file"), false),
@@ -146,7 +148,7 @@ impl<'a> GitStatuses<'a> {
         found
     }
 
-    /// Records git's answer about the directory at the place `top`, and returns the index of the new tree.
+    /// Adds the work tree at the root-relative path `top`, with git's listing of it. Returns the tree's index.
     fn add_tree(
         &mut self,
         top: &Path,
@@ -181,7 +183,8 @@ impl<'a> GitStatuses<'a> {
             .hidden(false)
             .ignore(false)
             .require_git(answer == GitAnswer::Listed)
-            // If a repository around the directory ignores all of it, its rules are for other files.
+            // If an enclosing repository ignores this whole directory, skip that repository's ignore files: their
+            // patterns are not meant for the files in here.
             .parents(answer != GitAnswer::NoRepository || repository_of(path).is_none())
             .build_matchers();
         self.trees.push(WorkTree {

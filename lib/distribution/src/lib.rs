@@ -1,13 +1,13 @@
 //! Decides what other machines get of a project, and which suites stay on this one.
 //!
-//! [`DistributionPlan::new`] takes a [`ProjectSettings`] and the needs of its [`CandidateSuite`]s, and decides which suites
-//! may leave. [`DistributionPlan::shipments`] selects their files, once a run needs peers. Both read the disk, but
-//! print nothing and start no process. Each module has one rule:
+//! [`DistributionPlan::new`] takes a [`ProjectSettings`] and the needs of its [`CandidateSuite`]s, and decides which
+//! suites may run on peers. [`DistributionPlan::shipments`] selects their files, once a run needs peers. Both read the
+//! disk, but print nothing and start no process. Each module implements one rule:
 //!
 //! | Module | Decides |
 //! |---|---|
 //! | `policy` | Whether the run's settings consent to sending the project, and to which machines |
-//! | `contents`, `mentions` | What a suite names or mentions, also through links, and how much else of the project it needs |
+//! | `contents`, `mentions` | Which paths a suite refers to, and how much of the rest of the project it needs |
 //! | `local_suites` | Whether a suite may be sent at all |
 //! | `platforms` | Which builds go to the same peers |
 //! | `listing` | Which parts of the project are sent |
@@ -18,7 +18,7 @@
 //! | `private_libraries` | What all other programs need. This runs during the scan |
 //! | `environment` | Which variables are sent |
 //!
-//! `decision` and `shipment` apply them in order, together with the user's exclusions. `tests` has a table of
+//! `decision` and `shipment` apply these rules in order, along with the user's exclusions. `tests` has a table of
 //! layouts, where a change to a rule needs a row, and a property test of generated ones.
 
 mod contents;

@@ -35,7 +35,7 @@ pub struct ProjectFileLister<'a> {
 /// What a listing has found, besides the files to send. Paths are places.
 #[derive(Default)]
 pub struct ListingReport {
-    /// What is left out, and might be needed.
+    /// The paths that are not sent, but that tests might need.
     pub omitted: BTreeSet<PathBuf>,
     /// The sent files that git ignores, apart from those in wholly ignored directories.
     pub sent_although_ignored: BTreeSet<PathBuf>,
@@ -45,12 +45,12 @@ pub struct ListingReport {
     pub has_git_failed: bool,
 }
 
-/// The parts of the project that are sent without being named. Paths are places.
+/// The parts of the project that are sent although no suite refers to them. Paths are relative to the root.
 #[derive(Default)]
 struct ProjectParts {
-    /// The files and directories, each with the lowest status that is sent of it, in ascending order of that.
+    /// The paths to walk, each with the minimum git status that an entry needs to be sent. Sorted by that status.
     starts: Vec<(PathBuf, GitStatus)>,
-    /// The directories in those that only build tools need.
+    /// The directories below `starts` that only build tools need. The walk skips them.
     intermediates: BTreeSet<PathBuf>,
 }
 
@@ -62,7 +62,7 @@ impl ProjectParts {
 }
 
 impl ProjectFileLister<'_> {
-    /// Adds as much of the project to `contents` as their extent requires, and lists all of their files.
+    /// Adds the parts of the project that `contents.extent` requires, and fills `contents.files`.
     pub fn list(self, contents: &mut ShipmentContents) -> ListingReport {
         let root = &self.project.root;
         let mut report = ListingReport::default();
@@ -70,7 +70,7 @@ impl ProjectFileLister<'_> {
         let mut parts = ProjectParts::default();
         match contents.extent {
             SendScope::Named => {}
-            // Only what git tracks is published, and so needs no consent.
+            // Node's tracked files are public, so they can be sent without consent. Untracked files may not be.
             SendScope::NodeSources => {
                 let lowest = match statuses.directory(Path::new("")).answer {
                     GitAnswer::Listed => GitStatus::Tracked,
@@ -107,12 +107,14 @@ impl ProjectFileLister<'_> {
         self.exempt_tests_and_engines(contents, &mut found);
 
         report.has_git_failed = failure.is_some();
-        // In named directories, git's answer only matters for hidden and private files.
+        // If only explicitly named paths are sent, a git failure matters only if it made us withhold a hidden or
+        // private file.
         if contents.extent != SendScope::Named || !found.withheld.is_empty() {
             report.notices.extend(failure.map(UserNotice::GitFailed));
         }
         report.omitted = &found.omitted | &found.withheld;
-        // A directory may only exist for named files, or for those that this run writes, such as its cache.
+        // Don't report a directory as omitted if it contains only named files, which are sent, or files that this run
+        // writes, such as its cache.
         let mut unmissed = &contents.named - &found.withheld;
         let written = self.project.withheld.iter();
         unmissed.extend(written.flat_map(|path| path.path_in(root)));
@@ -155,7 +157,7 @@ impl ProjectFileLister<'_> {
         }
     }
 
-    /// Returns the parts that a suite gets if it needs the project.
+    /// Returns the parts to send for a suite that needs the whole project.
     fn whole_project(
         self,
         contents: &mut ShipmentContents,
@@ -179,8 +181,8 @@ impl ProjectFileLister<'_> {
         parts
     }
 
-    /// Returns the root's entries whose untracked files belong to the project. A hidden entry is only among
-    /// them if it has an engine.
+    /// Returns the top-level entries whose untracked files are sent along with the tracked ones. A hidden entry is
+    /// only included if it contains an engine.
     fn project_entries(
         self,
         contents: &ShipmentContents,
@@ -218,8 +220,10 @@ impl ProjectFileLister<'_> {
         entries
     }
 
-    /// Returns what the engines don't need of their top-level directories. A build may share files with one
-    /// that is left out, so the links in `program_dirs` to such files are named.
+    /// Returns the build artifacts that the engines don't need, from the top-level directories that contain them.
+    ///
+    /// A build may symlink to files in an omitted or ignored directory. Such links in `program_dirs` are added to
+    /// `contents` with their targets, so that they still resolve on peers.
     fn find_intermediates(
         self,
         contents: &mut ShipmentContents,
@@ -250,8 +254,10 @@ impl ProjectFileLister<'_> {
         omitted
     }
 
-    /// Returns a hidden or private file that a suite refers to, and that is neither in the listing of `all` suites
-    /// nor excluded. Sending it alone would not do: it may be a script that loads its neighbors, or a secret.
+    /// Returns a hidden or private file that `suite` refers to, but that is neither sent nor excluded.
+    ///
+    /// `all` is the listed contents of all suites. We can't simply add the file: it may be a secret, or a script that
+    /// loads other unsent files.
     pub fn unsent_reference(
         self,
         suite: &ShipmentContents,
@@ -279,8 +285,10 @@ fn node_sources(root: &Path, inputs: &PeerInputs) -> BTreeSet<PathBuf> {
     entries
 }
 
-/// Returns the directories that are sent with their ignored files, because an engine or an ignored script
-/// may load anything around it: its own directory, and the ignored one that contains it.
+/// Returns the directories whose git-ignored files are sent too.
+///
+/// An engine or a git-ignored script may load any file near it. So for each, this returns its parent directory and the
+/// outermost ignored directory that contains it.
 fn program_dirs(
     root: &Path,
     contents: &ShipmentContents,
@@ -306,8 +314,8 @@ fn program_dirs(
     dirs
 }
 
-/// Returns the places of the project's programs and of the links to them, each with whether it counts as
-/// an engine. A setup only does if it is in a virtual environment.
+/// Returns the root-relative paths of the project's programs and of the symlinks to them, each with whether it is
+/// treated as an engine. A setup program is only treated as one if it is in a Python virtual environment.
 fn program_places(root: &Path, inputs: &PeerInputs) -> impl Iterator<Item = (PathBuf, bool)> {
     let inside = inputs.programs.iter();
     let inside =

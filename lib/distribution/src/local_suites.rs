@@ -79,7 +79,7 @@ pub enum LocalSuiteReason {
 }
 
 impl LocalSuiteReason {
-    /// Whether the reason is an exclusion, or a `distribute` key or its absence.
+    /// Whether the user's settings are the reason: an exclusion, `distribute = false`, or a missing `distribute`.
     pub fn is_configured(&self) -> bool {
         matches!(
             self,
@@ -122,7 +122,7 @@ pub fn explain(suites: &[LocalSuite], is_shown: impl Fn(&LocalSuiteReason) -> bo
     messages
 }
 
-/// Whether a suite may only leave if the run asks for other machines.
+/// Whether a suite can only be distributed if the user explicitly requests other machines, as with `--network`.
 pub fn needs_request(project: &ProjectSettings, contents: &ShipmentContents) -> bool {
     contents.extent == SendScope::Whole
         && (project.has_unreadable_exclusions
@@ -173,8 +173,9 @@ pub fn check_sendable(
     Ok(())
 }
 
-/// Checks that a root is more than the directory in which the user happened to be, and that we can tell
-/// its private files.
+/// Checks that `root` is a project, rather than just the user's current directory, before all of it is sent.
+///
+/// Mercurial checkouts are rejected, because we don't read their ignore rules and could send private files.
 fn check_is_project(root: &Path, home: Option<&Path>) -> Result<(), LocalSuiteReason> {
     let mut dirs = root.ancestors().take_while(|dir| !is_repository(dir));
     if dirs.any(|dir| dir.join(".hg").is_dir()) {
@@ -190,7 +191,7 @@ fn check_is_project(root: &Path, home: Option<&Path>) -> Result<(), LocalSuiteRe
     is_project.ok_or_else(|| LocalSuiteReason::NoProject(root.into()))
 }
 
-/// Returns the top-level entry of a place if that is hidden, or else all of it.
+/// Returns the first component of `place` if that component is hidden, and otherwise the whole path.
 fn hidden_part(place: &Path) -> PathBuf {
     let entry = top_level(place).filter(|entry| is_hidden(entry));
     entry.unwrap_or_else(|| place.into())

@@ -7,12 +7,12 @@ use flotilla_messages::case::normalize;
 
 use crate::places::{children, is_within};
 
-/// What separates a path from the rest of an option, of a search path or of a shell command.
+/// The characters that can delimit a path within an option, a search path or a shell command.
 pub const SEPARATORS: [char; 15] = [
     '=', ':', ',', ' ', '"', '\'', '<', '>', '|', ';', '&', '(', ')', '[', ']',
 ];
 
-/// Returns the places that these texts seem to mention. Only their top-level entries are known to exist.
+/// Returns the root-relative paths that seem to occur in `texts`. Only each path's first component is known to exist.
 pub fn mentioned_places(texts: &BTreeSet<String>, root: &Path) -> BTreeSet<PathBuf> {
     let entries = BTreeSet::from_iter(children(root, Path::new("")));
     let root_prefix = format!("{}/", root.display());
@@ -26,14 +26,14 @@ pub fn mentioned_places(texts: &BTreeSet<String>, root: &Path) -> BTreeSet<PathB
     places
 }
 
-/// Reads a word as a path that starts at the root.
+/// Interprets a word as a path relative to the root.
 fn place_in(word: &str) -> Option<PathBuf> {
     let mut path = match word.strip_prefix('-') {
-        // As in `-Iinclude`.
+        // Strip a one-letter option, as in `-Iinclude`.
         Some(option) => option.strip_prefix(char::is_alphabetic)?,
         None => word.trim_prefix('@'),
     };
-    // A path that climbs out of the tests' directory probably gets as far as the root.
+    // Keep what follows the last of these prefixes. A path that starts with `../` probably climbs up to the root.
     for start in ["{root}/", "$PWD/", "../"] {
         path = path.rsplit(start).next()?;
     }
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_path_from_the_root_is_a_mention() {
+    fn only_root_relative_paths_are_recognized_in_arguments() {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path();
         std::fs::create_dir_all(root.join("tmp/a")).unwrap();

@@ -23,12 +23,12 @@ pub enum UserNotice {
         .0.display()
     )]
     HiddenDirectory(PathBuf),
-    /// The project is sent although some of its exclusions may be missing.
+    /// The project is sent although `runner.toml`, which may contain exclusions, cannot be parsed.
     #[error(
         "warning: the exclusions in runner.toml cannot be read, so other machines get those files too"
     )]
     UnreadableExclusions,
-    /// Git has failed, so tracked files may be left out with the ignored ones.
+    /// Git has failed, so tracked files that are hidden, private or match an ignore pattern are not sent.
     #[error(
         "warning: cannot tell which files git tracks ({0}), so other machines lack those that are hidden, private or match an ignore pattern\n\
          help: if tests read those, add them with --inputs"

@@ -1,4 +1,4 @@
-//! Tells the user which files other machines did not get, after a failure that this could explain.
+//! Tells the user which files were not sent to other machines, after a failure that a missing file could explain.
 
 use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use crate::outside_files::shown;
 use crate::places::{has_hidden_name, is_hidden, is_within, typed_children};
 use crate::sent_files::PrivateFileRule;
 
-/// The number of omitted paths that a hint names. A build in the source tree leaves hundreds.
+/// The maximum number of omitted paths that a hint lists. An in-tree build can have hundreds of ignored files.
 const MAX_NAMED: usize = 8;
 
 /// The kinds of omitted paths, in the order in which tests are likely to need them.
@@ -39,14 +39,14 @@ impl OmittedKind {
     }
 }
 
-/// What other machines don't get of a project.
+/// The parts of a project that are not sent to other machines.
 #[derive(Debug)]
 pub struct OmittedPaths {
     pub(crate) root: PathBuf,
     pub(crate) privacy: PrivateFileRule,
-    /// The places that are left out. A directory may have some files that are sent.
+    /// The omitted paths, relative to the root. Some files below an omitted directory may still be sent.
     pub(crate) places: BTreeSet<PathBuf>,
-    /// The places that are sent, for each platform.
+    /// For each platform, the root-relative paths that are sent.
     pub(crate) sent: Vec<Arc<HashSet<PathBuf>>>,
     /// The patterns of the user's exclusions.
     pub(crate) excluded: Vec<String>,
@@ -69,7 +69,8 @@ impl OmittedPaths {
         let mut offered = Vec::new();
         for &(kind, place) in ranked.iter().take(MAX_NAMED) {
             names.push(shown(place));
-            // People paste the `inputs` line, so it lacks the kinds of paths that are more often keys.
+            // Users paste the suggested `inputs` line, so only suggest directories and the files that a failure
+            // mentions, and nothing hidden or private. Other files are more likely to be secret keys.
             if kind <= OmittedKind::Directory
                 && !place.iter().any(is_hidden)
                 && !self.has_private_file(place)
@@ -106,7 +107,8 @@ impl OmittedPaths {
             .then(|| format!("these paths were not sent to other machines: {names}{help}"))
     }
 
-    /// Returns the unsent files whose path appears in `output`. Outside omitted directories, the file name is enough.
+    /// Returns the unsent files whose path appears in `output`. A file that is itself in `places`, rather than below
+    /// an omitted directory, also matches by its file name alone.
     fn files_in(&self, output: &str) -> BTreeSet<PathBuf> {
         let output = output.replace(&format!("{}/", self.root.display()), "");
         let words = output.split(|char: char| {
@@ -132,7 +134,7 @@ impl OmittedPaths {
         if !path.is_dir() {
             return self.privacy.is_private(&path);
         }
-        // `inputs` would not send the targets of the symlinks in a directory.
+        // Skip symlinks: adding a directory to `inputs` doesn't send the targets of the symlinks in it.
         typed_children(&self.root, place)
             .any(|(entry, kind)| !kind.is_symlink() && self.has_private_file(&entry))
     }

@@ -60,8 +60,8 @@ pub fn is_within(place: &Path, places: &BTreeSet<PathBuf>) -> bool {
     place.ancestors().any(|part| places.contains(part))
 }
 
-/// Whether sending the `named` places also sends what `place` opens. A directory brings its symlinks, but not
-/// their targets.
+/// Whether sending the `named` paths also sends the file that `place` resolves to. Sending a directory includes its
+/// symlinks, but not their targets.
 pub fn is_part_of(root: &Path, place: &Path, named: &BTreeSet<PathBuf>) -> bool {
     is_within(place, named) && !place.ancestors().any(|part| root.join(part).is_symlink())
 }
@@ -110,7 +110,7 @@ pub fn is_hidden(place: impl AsRef<OsStr>) -> bool {
     place.as_ref().as_encoded_bytes().starts_with(b".")
 }
 
-/// Whether a place ends with a hidden name.
+/// Whether the last component of `place` starts with a dot.
 pub fn has_hidden_name(place: &Path) -> bool {
     place.file_name().is_some_and(is_hidden)
 }
@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_named_directory_does_not_bring_the_targets_of_its_links() {
+    fn sending_a_directory_does_not_send_its_symlink_targets() {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path();
         for dir in ["tests/own", "generated/tables"] {

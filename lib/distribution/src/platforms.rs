@@ -16,8 +16,8 @@ pub struct PlatformContents {
     pub contents: ShipmentContents,
 }
 
-/// Returns the contents for each architecture among the builds. Takes the build and the contents of
-/// each suite.
+/// Merges the suites' contents into one set per architecture. Each item of `suites` is a suite's build index and its
+/// contents.
 pub fn merge_by_platform<'a>(
     suites: impl Iterator<Item = (u32, &'a ShipmentContents)>,
 ) -> Vec<PlatformContents> {

@@ -1,12 +1,12 @@
-//! Decides what a run's settings mean for other machines: whether they may get the project, and when
-//! discovered peers are left out.
+//! Decides from a run's settings whether other machines may receive the project, and whether discovered peers are
+//! used.
 //!
-//! A peer that is left out for its libraries or locales still gets the builds that this machine
-//! cannot run, but no others. A machine that lacks a library altogether is never used.
+//! A peer whose libraries or locales differ from this machine's only runs the builds that this machine cannot run. A
+//! machine that lacks a required library altogether is never used.
 
 use crate::environment::PeerEnvironment;
 
-/// What the settings say about machines.
+/// The settings that determine which machines a run uses.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MachineSettings {
     /// How much the user relies on peers with daemons, if this machine can run all tests.
@@ -25,7 +25,7 @@ pub enum LocalCapacity {
     AllBuilds,
     /// Some builds are for another architecture.
     SomeBuilds,
-    /// All builds are.
+    /// All builds are for another architecture.
     NoBuild,
     /// None, because of `--local-jobs 0`.
     NoSlots,
@@ -39,9 +39,10 @@ pub enum PeerRequirement {
     Optional,
     /// Like `Optional`, but the user specified a home directory, which must contain an identity.
     OnHome,
-    /// The settings have `network = true`. They are shared with machines that have no daemon, such as CI.
+    /// The settings have `network = true`. This doesn't require peers, because the same settings are also used on
+    /// machines without a daemon, such as in CI.
     Configured,
-    /// `--network` is typed, or some tests can run nowhere else.
+    /// `--network` is on the command line, or some tests can only run on peers.
     Required,
     /// The peers are listed with `--peer`.
     Named,
@@ -59,24 +60,25 @@ impl PeerRequirement {
     }
 }
 
-/// What follows from the [`MachineSettings`].
+/// How a run uses other machines, as derived from the [`MachineSettings`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerPolicy {
     /// How much the run relies on peers with daemons.
     pub requirement: PeerRequirement,
     /// What this machine can run.
     pub capacity: LocalCapacity,
-    /// Whether the run asks for other machines, rather than using those that happen to be there. That is
-    /// consent to sending them the project.
+    /// Whether the user requested other machines or the run depends on them, as opposed to using peers that happen to
+    /// be available. This implies consent to sending them the project.
     pub asks_for_machines: bool,
-    /// Whether other machines are contacted before the run has proved to be long.
+    /// Whether other machines are contacted immediately, instead of only once the run turns out to be long.
     pub starts_at_once: bool,
-    /// Whether a peer whose system differs gets all tests, because it is named or nothing else can run them.
+    /// Whether a peer may run all tests even if its system differs from this machine's. That is the case if the user
+    /// listed it with `--peer`, or if this machine can run no tests.
     pub accepts_differences: bool,
 }
 
 impl PeerPolicy {
-    /// Applies the rules.
+    /// Derives the policy from the settings.
     pub fn new(settings: MachineSettings) -> Self {
         let MachineSettings {
             mut requirement,
@@ -98,8 +100,9 @@ impl PeerPolicy {
         }
     }
 
-    /// Returns why the peers that the daemon has discovered are left out, if they are. `needs_request` is
-    /// whether a suite only leaves because the run asks for machines.
+    /// Returns the reason not to use the peers that the daemon has discovered, if there is one.
+    ///
+    /// `needs_request` is whether any suite is distributed only because the user requested other machines.
     pub fn opt_out(self, variables: &PeerEnvironment, needs_request: bool) -> Option<PeerOptOut> {
         if !self.requirement.is_requested() {
             if self.capacity == LocalCapacity::NoSlots {
@@ -108,7 +111,8 @@ impl PeerPolicy {
             if let Some(name) = variables.local_only.first() {
                 return Some(PeerOptOut::LocalVariable(name.clone()));
             }
-            // All machines of a run get the same files.
+            // The user only requested workers. All machines of a run get the same files, so discovered peers would
+            // receive the project without consent.
             if needs_request {
                 return Some(PeerOptOut::OnlyWorkersAsked);
             }
@@ -150,7 +154,7 @@ pub enum PeerOptOut {
 mod tests {
     use super::*;
 
-    /// Returns the consequences of some settings, which are named by these words.
+    /// Describes the policy that results from `words`, each of which stands for one setting.
     fn consequences(words: &str) -> String {
         let mut settings = MachineSettings::default();
         let mut variables = PeerEnvironment::default();
@@ -195,7 +199,7 @@ mod tests {
             ("--local-jobs=0 own-suite", "consents at-once accepts"),
             ("one-foreign-build own-suite", "consents at-once"),
             ("only-foreign-builds own-suite", "consents at-once accepts"),
-            // Naming a worker does not invite discovered peers.
+            // Specifying a worker is not consent to sending the project to discovered peers.
             ("--ssh", "consents at-once"),
             ("--ssh own-suite", "consents at-once OnlyWorkersAsked"),
             (
@@ -208,7 +212,7 @@ mod tests {
                 "consents at-once accepts OnlyWorkers",
             ),
             ("--ssh --local-jobs=0 --network", "consents at-once accepts"),
-            // A request overrides a variable that only works here, but not one that could be sent.
+            // `--network` uses peers despite a machine-specific variable, but not despite an unsent engine variable.
             ("LD_PRELOAD", r#"LocalVariable("LD_PRELOAD")"#),
             ("LD_PRELOAD --network", "consents"),
             ("MYJS_GC", r#"UnsentVariables(["MYJS_GC"])"#),

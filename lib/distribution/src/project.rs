@@ -14,7 +14,7 @@ pub struct ProjectSettings {
     pub root: PathBuf,
     /// Whether the user specified the root.
     pub is_root_named: bool,
-    /// Whether the run asks for other machines; see [`PeerPolicy`](crate::PeerPolicy).
+    /// Whether the user requested other machines, or the run depends on them; see [`PeerPolicy`](crate::PeerPolicy).
     pub asks_for_machines: bool,
     /// The value of `distribute` in `runner.toml`.
     pub distribute: Option<bool>,
@@ -22,8 +22,8 @@ pub struct ProjectSettings {
     pub included: Vec<PathBuf>,
     /// The exclusions in `inputs`.
     pub excluded: Vec<ExcludedPattern>,
-    /// Whether the project may have further exclusions, in a `runner.toml` that cannot be parsed. `distribute = true`
-    /// is then no consent, because its author relied on them.
+    /// Whether `runner.toml` cannot be parsed, and may contain exclusions that we don't know. `distribute = true` is
+    /// then not treated as consent, because whoever set it relied on those exclusions.
     pub has_unreadable_exclusions: bool,
     /// All paths that the settings name. The project may link to anything below them.
     pub named_paths: Vec<PathBuf>,

@@ -1,4 +1,4 @@
-//! Recognizes scripts, and those that only work at the project's path on this machine.
+//! Recognizes scripts, and detects those that contain the project's absolute path and so would break on peers.
 
 use std::path::Path;
 

@@ -1,7 +1,8 @@
-//! Turns directories into the files that peers get. A scan sends no other file of the project, so this is the
-//! only place that applies the rule for personal files:
+//! Expands directories into the files to send to peers.
 //!
-//! > A file that git doesn't track stays here if it is hidden or private, unless `inputs` covers it.
+//! The input scan sends no other file of the project, so only this module applies the rule for personal files:
+//!
+//! > A file that git doesn't track is not sent if it is hidden or private, unless `inputs` covers it.
 
 use std::collections::{BTreeSet, HashSet};
 use std::os::unix::fs::PermissionsExt;
@@ -20,7 +21,7 @@ const READABLE_BY_OTHERS: u32 = 0o044;
 /// Recognizes private files, which only their owner can read. Keys and core dumps are created that way.
 #[derive(Clone, Copy, Debug)]
 pub struct PrivateFileRule {
-    /// False if every file is created with such a mode, which then says nothing about its contents.
+    /// False if the umask or the file system makes every file owner-only, so that the mode doesn't indicate a secret.
     is_mode_deliberate: bool,
 }
 
@@ -29,7 +30,8 @@ impl PrivateFileRule {
         let rule = Self {
             is_mode_deliberate: project.umask & READABLE_BY_OTHERS != READABLE_BY_OTHERS,
         };
-        // A file system without permissions gives all entries the mode that it was mounted with.
+        // A file system without permissions gives all entries the same mode. So ignore modes if every top-level entry
+        // looks private.
         let mut entries = typed_children(&project.root, Path::new(""));
         let is_mode_deliberate = rule.is_mode_deliberate
             && entries.any(|(place, kind)| {
@@ -46,14 +48,14 @@ impl PrivateFileRule {
     }
 }
 
-/// The outcome of a [`FileWalk`]. Paths are places.
+/// The outcome of a [`FileWalk`]. Paths are relative to the root.
 #[derive(Default)]
 pub struct WalkedFiles {
     /// The files, symlinks and directories that are sent.
     pub sent: HashSet<PathBuf>,
     /// The sent files that git ignores, apart from those in wholly ignored directories.
     pub sent_although_ignored: BTreeSet<PathBuf>,
-    /// The hidden and private files that stay here.
+    /// The hidden and private files that are not sent.
     pub withheld: BTreeSet<PathBuf>,
     /// The other files and directories that a walk has left out. Another walk may have sent them.
     pub omitted: BTreeSet<PathBuf>,
@@ -67,14 +69,15 @@ pub struct FileWalk<'a> {
     pub exclusions: &'a [ExclusionPattern],
     /// The real paths of all `inputs`.
     pub inputs: &'a BTreeSet<PathBuf>,
-    /// The places whose symlinks are followed.
+    /// The start paths that are followed if they are symlinks.
     pub linked: &'a BTreeSet<PathBuf>,
     pub found: WalkedFiles,
 }
 
 impl FileWalk<'_> {
     /// Adds the entries at and below `start` whose status is at least `lowest`, apart from the `skipped` ones.
-    /// No directory below `start` is walked twice, so the calls that admit the most must come first.
+    ///
+    /// No directory below `start` is walked twice, so callers must add paths in ascending order of `lowest`.
     pub fn add(&mut self, start: &Path, lowest: GitStatus, skipped: &BTreeSet<PathBuf>) {
         let path = self.root.join(start);
         let found = match self.linked.contains(start) {
@@ -103,13 +106,14 @@ impl FileWalk<'_> {
         }
     }
 
-    /// Applies the rule to a regular file that git doesn't track. Returns whether the file is sent.
+    /// Applies the rule for personal files to an untracked or ignored regular file. Returns whether it is sent.
     fn admits(&mut self, place: &Path, status: GitStatus) -> bool {
         let parent = place.parent().unwrap_or(place);
         let dir = self.statuses.directory(parent);
         let is_ignored = status == GitStatus::Ignored;
-        // The hidden files of a build, such as `.config`, are its own. In an unpacked archive, the hidden files
-        // below the top are presumably part of the project, unless they are ignored.
+        // Two kinds of dotfiles are not treated as hidden: those in a wholly ignored directory, such as a build's
+        // `.config`, and, without a repository, those in subdirectories that aren't ignored. The latter presumably
+        // came with an unpacked archive.
         let is_hidden = has_hidden_name(place)
             && !dir.is_wholly_ignored
             && (dir.answer != GitAnswer::NoRepository || is_ignored || parent.is_empty());

@@ -1,11 +1,12 @@
 //! Selects the files and libraries for the suites that run on peers.
 //!
-//! A packaged engine may be a small program that loads a system library, which isn't sent. A native
-//! `--shell` is therefore compared by its `--version`, like a wrapper script, provided that on this
-//! machine it exits with code 0, and prints the same text twice, without its own path. So is a
-//! command's program from a directory in `PATH` that is neither the project's nor the system's,
-//! such as a version manager's shim. `jsc` has no `--version`, so only the file name of its library
-//! is compared.
+//! A packaged engine may be a small program that loads a system library, which isn't sent. To detect a different
+//! library on a peer, the `--version` output of a native `--shell` is compared between the machines, as for a wrapper
+//! script. This requires that, locally, `--version` exits with code 0 and prints the same text on two calls, without
+//! the engine's own path.
+//!
+//! The same check applies to a command's program from a `PATH` directory outside both the project and the system, such
+//! as a version manager's shim. `jsc` has no `--version`, so only the file name of its library is compared.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -36,7 +37,7 @@ use crate::sent_files::PrivateFileRule;
 pub struct RunShipments {
     /// For each architecture among the builds, the inputs of the builds that run on it.
     pub shipments: Vec<Shipment>,
-    /// What is left out.
+    /// The paths that are not sent.
     pub omitted: OmittedPaths,
     /// The places of the sent files that git ignores, apart from those in wholly ignored directories.
     pub sent_although_ignored: BTreeSet<PathBuf>,
@@ -130,7 +131,8 @@ impl DistributionPlan {
 struct SentLibraries {
     /// Those in the directory that all programs search.
     common: Vec<MappedPath>,
-    /// How to find those of other programs. That takes a walk of the project, so it is left to the scan.
+    /// The rule that finds the libraries of the other programs. It needs a walk of the project, so the scan applies
+    /// it.
     private: Option<Arc<dyn ProgramNeedsRule>>,
 }
 
@@ -248,10 +250,10 @@ fn selection(
             placed.push(MappedPath { source, place });
         }
     }
-    // Programs in one directory share their libraries, which may be large.
+    // Programs in one directory share their libraries, which may be large, so remove the duplicates.
     placed.sort();
     placed.dedup();
-    // A scan may reach a chosen place through a directory that is otherwise left out.
+    // Admit the ancestors of each chosen path, since the scan may pass through a directory that is otherwise omitted.
     for place in &chosen {
         files.extend(place.ancestors().skip(1).map(PathBuf::from));
     }

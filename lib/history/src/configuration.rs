@@ -10,8 +10,8 @@ pub struct BuildHistory {
     pub path: PathBuf,
     /// The build's configurations in that file.
     pub configurations: ConfigurationNames,
-    /// What a run of several builds appends to the IDs of this one's tests, as in `s/a (stress, x64.debug)`.
-    /// The file has them without it, so that a run of this build alone finds them.
+    /// The label that a run of several builds appends to this build's test IDs, as in `s/a (stress, x64.debug)`. The
+    /// history stores the IDs without the label, so that a run of this build alone finds them.
     pub label: Option<String>,
     /// The stored IDs of the run's tests, if there are at most [`MAX_LOOKUPS`](crate::MAX_LOOKUPS). The run
     /// then reads only their results.
@@ -19,12 +19,12 @@ pub struct BuildHistory {
 }
 
 impl BuildHistory {
-    /// Makes the run read only the results of the tests with these IDs in the run.
+    /// Restricts reading to the results of these tests. `ids` are the run's IDs, which include the build's label.
     pub fn select(&mut self, ids: &[String]) {
         self.selected_ids = Some(ids.iter().filter_map(|id| self.stored_id(id)).collect());
     }
 
-    /// Returns the stored ID of a run's test, or `None` if that belongs to another build.
+    /// Removes this build's label from a test's ID. Returns `None` if the test belongs to another build.
     pub fn stored_id(&self, id: &str) -> Option<String> {
         match &self.label {
             Some(label) => Some(format!("{})", id.strip_suffix(&format!(", {label})"))?)),
@@ -32,17 +32,17 @@ impl BuildHistory {
         }
     }
 
-    /// Returns the stored variation of one of this build's tests.
+    /// Removes this build's label from a test's variation, which is how the history stores it.
     pub(crate) fn stored_variation(&self, variation: &str) -> String {
         match &self.label {
-            // The name omits the only variant.
+            // If the run has only one variant, the test's name omits it and contains just the label.
             Some(label) if variation == label => "default".into(),
             Some(label) => variation.trim_suffix(&format!(", {label}")).into(),
             None => variation.into(),
         }
     }
 
-    /// Returns the ID that a stored test has in the run.
+    /// Appends this build's label to a stored ID. This is the inverse of [`Self::stored_id`].
     pub fn id_in_run(&self, stored: &str) -> String {
         match &self.label {
             Some(label) => format!("{}, {label})", stored.trim_suffix(')')),

@@ -46,7 +46,7 @@ pub(crate) fn among_tests(ids: Option<&[String]>) -> String {
 pub(crate) struct HistoryDb {
     database: Database,
     configurations: ConfigurationNames,
-    /// The run that writes, unless it is a rerun. Each write makes it the last ordinary run.
+    /// The current run, or `None` for a rerun. Each write records it as the file's last ordinary run.
     pub run: Option<OrdinaryRun>,
 }
 
@@ -76,8 +76,10 @@ impl HistoryDb {
         }
     }
 
-    /// Returns the last result of each test that `build`'s run needs, by its ID in that run. Stops early with
-    /// partial results once `should_continue` returns false, because reading half a million tests takes a while.
+    /// Returns the last result of each test that the run needs for `build`, keyed by the test's ID in the run.
+    ///
+    /// Stops early with partial results once `should_continue` returns false, because reading half a million tests
+    /// takes a while.
     pub fn last_results(
         &self,
         build: &BuildHistory,
@@ -197,7 +199,7 @@ impl HistoryDb {
                     }
                     let after = TestRecord::after(before, verdict, now);
                     let failure = verdict.failure.as_ref();
-                    // A rerun that fails again leaves the failure with its ordinary run.
+                    // If a test fails again in a rerun, the failure is still attributed to the original run.
                     let red_run = match failure {
                         Some(failure) if failure.is_red => this_run.or(earlier_run.flatten()),
                         _ => None,

@@ -1,4 +1,4 @@
-//! The history thread's work for one build.
+//! Reads and writes the history of one build, on the history thread.
 
 use std::time::{Duration, Instant};
 
@@ -20,7 +20,7 @@ const MAX_WAITING: usize = 100_000;
 pub(crate) struct HistoryFile {
     build: BuildHistory,
     run: Option<OrdinaryRun>,
-    /// Whether there is anything to write: verdicts, or at least that the run happened.
+    /// Whether a write is needed. Even without verdicts, the file must record that the run happened.
     is_due: bool,
     db: Option<HistoryDb>,
     waiting: Vec<NewVerdict>,
@@ -50,7 +50,7 @@ impl HistoryFile {
         }
     }
 
-    /// Writes what is left, and returns the notices about problems.
+    /// Writes the pending results, and returns the notices about problems.
     pub fn close(mut self) -> Vec<String> {
         if let Err(error) = self.write().and_then(|()| self.write_corrections()) {
             self.notices
@@ -128,7 +128,7 @@ impl HistoryFile {
         }
     }
 
-    /// Writes those of a run's verdicts that are this build's, or keeps them while the file is locked.
+    /// Writes the verdicts in `batch` that belong to this build, or buffers them while the file is locked.
     pub fn record(&mut self, batch: &[NewVerdict]) {
         if self.given_up {
             return;

@@ -1,20 +1,23 @@
-//! Estimates how much slower or faster each peer is than this machine, so that the history stores durations as
-//! this machine would have measured them. Otherwise a test that was recorded on a fast peer seems to hang on a slow one.
+//! Estimates how much slower or faster each peer is than this machine.
+//!
+//! The history stores durations scaled to this machine's speed. Otherwise, a test whose duration was recorded on a
+//! fast peer would seem to hang on a slow one.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use flotilla_messages::ExecutionPlace;
 
-/// The number of a machine's latest results that are compared. Its speed changes when its owner starts a build.
+/// The number of recent results kept per machine. Older ones are dropped, because a machine's speed changes, as when
+/// its owner starts a build.
 const MAX_SAMPLES: usize = 256;
 /// The number of results that each machine needs for a comparison.
 const MIN_SAMPLES: usize = 4;
-/// The number of results from which more are not worth waiting for.
+/// The number of results per machine that gives a good enough estimate, so that callers stop waiting for more.
 const ENOUGH_SAMPLES: usize = 32;
 /// Machines whose speeds differ by less than this factor are treated as equal.
 const MIN_FACTOR: f64 = 1.25;
-/// The limit of a correction, since peers can report any duration.
+/// The maximum correction factor, since peers can report any duration.
 const MAX_FACTOR: f64 = 20.0;
 
 /// One result of a machine. Durations are the natural logarithms of seconds.
@@ -55,7 +58,7 @@ impl MachineSpeeds {
         peers.any(|peer| count(peer).min(count(&ExecutionPlace::Local)) < ENOUGH_SAMPLES)
     }
 
-    /// Returns how many times as long tests take on each peer as here, for the peers that clearly differ.
+    /// Returns the ratio of each peer's test durations to this machine's, for the peers that clearly differ.
     pub fn slowdowns(&self) -> BTreeMap<&ExecutionPlace, f64> {
         let peers = self.0.keys().filter(|place| place.peer().is_some());
         peers
@@ -65,7 +68,7 @@ impl MachineSpeeds {
 
     fn slowdown(&self, peer: &ExecutionPlace) -> Option<f64> {
         let (there, here) = (self.0.get(peer)?, self.0.get(&ExecutionPlace::Local)?);
-        // A suite that only runs here may have much longer or shorter tests.
+        // Only compare suites that the peer has run, since a local-only suite may have much longer or shorter tests.
         let shared = BTreeSet::from_iter(there.iter().map(|sample| sample.suite));
         let compare = |value: fn(&Sample) -> Option<f64>| {
             let [there, here] = [there, here].map(|samples| {
@@ -76,8 +79,8 @@ impl MachineSpeeds {
             });
             there.zip(here)
         };
-        // Recorded durations cancel out the differences between tests. Without them, the machines are assumed
-        // to get similar tests.
+        // Compare each duration relative to the test's recorded one, which cancels out differences between tests.
+        // Without recorded durations, assume that both machines ran similar tests.
         let (there, here) = compare(|sample| Some(sample.measured - sample.recorded?))
             .or_else(|| compare(|sample| sample.recorded.is_none().then_some(sample.measured)))?;
         let difference = there.mean - here.mean;
@@ -112,7 +115,7 @@ impl Estimate {
 mod tests {
     use super::*;
 
-    /// A test's suite, its measured seconds, and its recorded ones.
+    /// A test's suite, its measured duration, and its duration in the history, both in seconds.
     type Result = (u64, f64, Option<f64>);
 
     /// Returns a peer's slowdown, rounded to hundredths.
@@ -160,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_suite_that_only_runs_here_is_left_out() {
+    fn a_local_only_suite_is_excluded_from_the_comparison() {
         let here = [new_tests(&[1.0; 4]), vec![(1, 9.0, None); 40]].concat();
         assert_eq!(slowdown(&here, &new_tests(&[1.0; 4])), None);
     }

@@ -26,7 +26,7 @@ pub struct TestHistory {
     pub record: TestRecord,
 }
 
-/// A test whose last result is failed, flaky or not reached.
+/// A test that failed or was flaky in its last run, or that a run stopped before reaching.
 #[derive(Clone, Debug)]
 pub struct OutstandingTest {
     /// The test's stable ID.
@@ -42,7 +42,7 @@ pub struct OutstandingTest {
 pub struct LastRun {
     /// The run.
     pub run: OrdinaryRun,
-    /// The tests that made it red, and have not passed since.
+    /// The tests that made the run fail, and have not passed since.
     pub failures: Vec<LastFailure>,
 }
 
@@ -136,8 +136,8 @@ impl HistoryReader {
         })
     }
 
-    /// Returns the tests of this configuration that a rerun should run. One that failed, and that a later run
-    /// did not reach, appears twice.
+    /// Returns the tests of this configuration that `--rerun-failed` should run. A test appears twice if it failed and
+    /// a later run stopped before reaching it.
     ///
     /// # Errors
     /// [`DatabaseError`] if the file cannot be read.
@@ -198,7 +198,7 @@ impl LastRun {
     /// # Errors
     /// [`DatabaseError`] if the file cannot be read.
     pub fn read(path: &Path) -> Result<Option<Self>, DatabaseError> {
-        // Older formats have none, and migrating one in memory is slow.
+        // Older formats don't record the last run, so skip the slow in-memory migration.
         let Some(database) = Database::open_if_current(path)? else {
             return Ok(None);
         };

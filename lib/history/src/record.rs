@@ -33,14 +33,16 @@ pub(crate) struct Failure {
     pub is_red: bool,
 }
 
-/// A run without `--rerun-failed`, or a rerun that has taken over the failures of one.
+/// A run that failures are attributed to: one without `--rerun-failed`, or a rerun that has adopted the failures of
+/// such a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OrdinaryRun {
     /// The run's start in nanoseconds since 1970, which orders the runs of different history files.
     pub id: i64,
-    /// The command that reruns its failures. A history may come from a cache, so it is only ever printed.
+    /// The command that reruns this run's failures. It is printed but never executed, since the history may come from
+    /// an untrusted cache.
     pub command: String,
-    /// The directory in which that command works.
+    /// The working directory for `command`.
     pub dir: String,
 }
 

@@ -22,7 +22,7 @@ use crate::record::{Failure, NewVerdict, OrdinaryRun, UnrunTest};
 const BATCH_SIZE: usize = 1024;
 /// How long a verdict may wait before its batch is sent anyway.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(3);
-/// How long a batch without failures may wait for the results that show the speeds of its peers.
+/// How long a batch without failures may be delayed to collect enough results to estimate the peers' speeds.
 const MAX_WAIT_FOR_SPEEDS: Duration = Duration::from_secs(30);
 /// How long to wait for the history thread's notices if no test ran.
 #[cfg(not(test))]
@@ -94,7 +94,7 @@ impl HistoryWriter {
     }
 
     /// Returns the reporter that records the verdicts of tests. `shared_name` returns the name that
-    /// all runs of a test share, and `zone` the `TZ` of the test with an ID.
+    /// all runs of a test share, and `zone` returns a test's `TZ`, given its ID.
     pub fn recorder(
         &self,
         shared_name: impl Fn(&TestName) -> TestName + 'static,
@@ -162,7 +162,7 @@ pub struct VerdictRecorder {
     has_recorded: Arc<AtomicBool>,
     batch: Vec<NewVerdict>,
     speeds: MachineSpeeds,
-    /// The positions in `batch` of the verdicts whose durations a peer has measured, each with that peer.
+    /// For each verdict whose duration was measured on a peer, its index in `batch` and that peer.
     timed_on_peers: Vec<(usize, ExecutionPlace)>,
     /// The IDs of the tests whose verdicts came from other machines.
     from_peers: Vec<String>,
@@ -181,9 +181,9 @@ impl VerdictRecorder {
         self
     }
 
-    /// Notes the duration of the report whose verdict is about to join the batch.
+    /// Adds the report's duration to the speed estimates. Call this before pushing its verdict onto `batch`.
     fn add_duration(&mut self, report: &TestReport) {
-        // A timeout takes equally long everywhere.
+        // A timeout takes equally long on every machine, so it says nothing about speed.
         if report.output.is_none() || report.outcome == Outcome::Timeout {
             return;
         }
@@ -197,10 +197,10 @@ impl VerdictRecorder {
         }
     }
 
-    /// Whether the batch has waited long enough, at this time of the run.
+    /// Whether the batch should be sent. `now` is relative to the start of the run.
     fn is_batch_due(&self, now: Duration) -> bool {
         let waited = self.since.map_or_default(|since| now.saturating_sub(since));
-        // Failures never wait for speeds, because a rerun needs them even if this run is killed.
+        // Don't delay failures for the speed estimates: a rerun needs them even if this run is killed.
         waited >= FLUSH_INTERVAL
             && (waited >= MAX_WAIT_FOR_SPEEDS
                 || self.timed_on_peers.is_empty()
@@ -226,7 +226,7 @@ impl VerdictRecorder {
 
 impl Reporter for VerdictRecorder {
     fn event(&mut self, event: &Event) {
-        // Even without a verdict to store, this becomes the last run.
+        // Any finished test makes this run the history's last run, even if its verdict isn't stored.
         if let EventKind::Finished(_) = event.kind {
             self.has_recorded.store(true, Ordering::Relaxed);
         }

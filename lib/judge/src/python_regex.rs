@@ -309,7 +309,7 @@ mod tests {
         assert_eq!(unclosed.to_string(), "missing ), unterminated subpattern");
     }
 
-    /// The module's documentation names these.
+    /// The module's documentation lists these constructs as unsupported.
     #[test]
     fn rare_syntax_is_refused_and_not_misread() {
         for pattern in [r"\N{BULLET}", r"\141", r"(?a)\d", r"(?=a)*a"] {

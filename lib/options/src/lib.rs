@@ -38,7 +38,7 @@ pub struct OptionRule {
     /// Runs that differ in this option have separate histories. Not set for seeds and limits,
     /// because every change would start a new history.
     pub history: bool,
-    /// The option chooses the build that is tested, and so the history and the records that apply.
+    /// The option selects the build to test, and therefore which history and run records are used.
     pub chooses_build: bool,
     /// The option selects tests, so it is included in the description of a run's selection.
     pub selects: bool,

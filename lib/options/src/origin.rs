@@ -29,7 +29,7 @@ impl Origin {
     /// Describes a setting of this origin for a message, such as `--outdir asan`.
     pub fn describe(self, key: OptionKey, value: impl fmt::Display) -> String {
         let place = match self {
-            // A value without a source follows from another option, such as `--arch-and-mode`.
+            // `Default` is shown as a flag too: such a value is derived from another option, like `--arch-and-mode`.
             Self::Default | Self::CommandLine => return format!("--{key} {value}"),
             Self::Environment => return format!("{}={value}", variable_name(&key.to_string())),
             Self::UserFile => "in your own runner.toml",
@@ -104,7 +104,7 @@ impl Origins {
         self.0.entry(origin).or_default().0.extend(values.0);
     }
 
-    /// Returns the strongest source that sets an option.
+    /// Returns the highest-precedence source that sets an option.
     pub fn of(&self, key: OptionKey) -> Origin {
         let strongest = self.settings(key).last();
         strongest.map_or(Origin::Default, |setting| setting.origin)
@@ -127,13 +127,13 @@ impl Origins {
         typed.cloned().unwrap_or_default()
     }
 
-    /// Whether a source chooses a build.
+    /// Whether this source sets an option that selects the build to test.
     pub fn chooses_build(&self, origin: Origin) -> bool {
         let mut options = self.0.get(&origin).into_iter().flat_map(|values| &values.0);
         options.any(|(option, _)| option.rule.chooses_build)
     }
 
-    /// Returns all values of an option, weakest first. Each element of a list is a value.
+    /// Returns all values of an option, lowest precedence first. Lists are flattened into their elements.
     pub fn values(&self, key: OptionKey) -> impl Iterator<Item = SourcedValue<&Value>> {
         self.settings(key)
             .flat_map(|SourcedValue { value, origin }| {
@@ -143,8 +143,8 @@ impl Origins {
             })
     }
 
-    /// Returns the keys that a source sets, unless a stronger one does too. A flag that is turned off and
-    /// an empty list don't count.
+    /// Returns the keys that `origin` sets and no other source overrides. Omits keys whose value is `false` or an
+    /// empty list.
     pub fn keys_from(&self, origin: Origin) -> Vec<String> {
         let values = self.0.get(&origin).cloned().unwrap_or_default();
         let strongest = values.only(|option| {
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn the_strongest_source_wins_and_each_element_keeps_its_own() {
+    fn the_highest_precedence_source_wins_and_list_elements_keep_their_origin() {
         let mut origins = Origins::default();
         for (origin, field, value) in [
             (Origin::CommandLine, "extra_flags", json!(["c"])),

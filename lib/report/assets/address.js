@@ -13,13 +13,13 @@ const MAX_KEPT_VIEWS = 20;
 /**
  * Shows the view that the address names in `main`, now and whenever the address changes.
  *
- * `views` are [{key, show}], and the first one is the default. A link to a test in a view that is gone leads to the
- * one that `hasEveryTest`. `onshow` receives the current view.
+ * `views` are [{key, show}], and the first one is the default. If a link refers to a test in a view that this page
+ * lacks, the view with `hasEveryTest` is shown instead. `onshow` receives the current view.
  */
 function route(main, views, onshow = () => {}) {
-  /** The views that the user has left, by the `history.state` of their entry. */
+  /** The views that the user has navigated away from, keyed by the `history.state` of their history entry. */
   const kept = new Map();
-  /** The view in `main`, with its entry. */
+  /** The view in `main`, with the ID of its history entry. */
   let current;
   let previousGesture, pending, timer;
   /** The scroll positions from before the user's latest input, which may have changed them. */
@@ -34,14 +34,17 @@ function route(main, views, onshow = () => {}) {
     pending = null;
   }
 
-  /** `gesture` names what the user did. The back button undoes one "click", or a whole series of another gesture. */
+  /**
+   * Stores the view's state in the address. `gesture` is the kind of user input. Each "click" gets its own history
+   * entry, while consecutive gestures of another kind share one.
+   */
   function remember(state, gesture) {
     const hash = address(current.view.key, state);
     clearTimeout(timer);
     if (gesture === "click" || gesture !== previousGesture) {
       flush();
       if (hash === location.hash) return;
-      // The view goes on changing, so the earlier entry only keeps its position.
+      // The new history entry keeps using the view's DOM nodes, so save only the scroll position for the old entry.
       keep({ entry: current.entry, ...position });
       current.entry = Math.random();
       history.pushState(current.entry, "", hash);
@@ -108,7 +111,7 @@ function route(main, views, onshow = () => {}) {
     scrollTo(0, earlier.top);
   }
 
-  // A new view scrolls to what the address names.
+  // Disable the browser's scroll restoration, because a newly built view scrolls to the item in the address.
   history.scrollRestoration = "manual";
   addEventListener("hashchange", show);
   for (const type of ["click", "keydown", "input"]) {

@@ -173,7 +173,7 @@ function explorer(view, groups, rowsOf = (tests) => tests) {
   if (view.state.has("test")) revealPane();
 }
 
-/** Shows the test of a link that a view lacks, or explains that the report lacks it too. */
+/** Shows a linked test that is not in the current view, or explains that it is not in the report at all. */
 function testElsewhere(name) {
   const row = testNamed(name);
   // A row without a category only records that an earlier run had the test.

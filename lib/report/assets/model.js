@@ -82,7 +82,7 @@ for (const [cause, indices] of Object.values(data.causes).flat()) {
 /** The labels of a merged run's configurations. */
 const configurations = data.matrix?.columns.map(([label]) => label) ?? [];
 
-/** Returns the label of a test's configuration, which ends its variant. One label may be the end of another. */
+/** Returns the configuration label at the end of a test's variant. If several labels match, the longest wins. */
 function configurationOf({ variant }) {
   const candidates = configurations.filter((label) => `, ${variant}`.endsWith(`, ${label}`));
   return candidates.sort((a, b) => b.length - a.length)[0];
@@ -91,7 +91,8 @@ function configurationOf({ variant }) {
 /** Returns the test that an address names, if this run has it. */
 function testNamed(name) {
   if (!name) return undefined;
-  // A skipped test has one row for all of its variants, which in a matrix only names the configuration.
+  // A skipped test has one row for all of its variants. In a matrix, that row's `variant` is just the configuration's
+  // label.
   const covers = ({ category, directory, file, variant }) =>
     category === "skipped" &&
     name.startsWith(`${directory}${file} (`) &&
@@ -101,7 +102,7 @@ function testNamed(name) {
 
 /** Returns a predicate for the tests that match every word of a query: by name, file, verdict, message or cause. */
 function testMatcher(query) {
-  // The console names several modes of a file as "a [sloppy, strict]".
+  // Accept names pasted from the console, which prints several modes of a file as "a [sloppy, strict]".
   // Without its parentheses, "a (strict)" also finds "a (strict, linux)".
   // The console also quotes unusual names, and ends a location with a colon.
   const plain = query.toLowerCase().trim().replace(/^(.+\/.+) \[.*\]$/, "$1").replace(/^"(.+\/.+)"/, "$1").replace(/(?<=:\d+):$/, "");
@@ -109,7 +110,8 @@ function testMatcher(query) {
   // A file's path differs from its test's name by the extension, and by what precedes the suite's directories.
   const stemOf = (path) => path.replace(/\.\w+(:\d+)*$/, "");
   const stems = words.map(stemOf);
-  // A path with a space is several words, of which only the first can start its directories.
+  // Also try the whole query as one path with spaces, if it has an extension, and either has no slash or has one in
+  // its first word.
   const mayBeOnePath = stemOf(plain) !== plain && (words[0].includes("/") || !plain.includes("/"));
   return (test) => {
     const source = data.evidence[test.index]?.[0].source;

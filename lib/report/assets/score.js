@@ -18,9 +18,9 @@ function failingFiles({ failures, texts }) {
 }
 
 /**
- * Lists the causes of these files, the largest first. Each opens to its files.
+ * Lists the failure causes of these files, most frequent first. Each cause expands to show its files.
  *
- * `open` is the set of the open causes, which is part of the address. `ontoggle` follows each change.
+ * `open` is the set of expanded causes, which is stored in the address. `ontoggle` is called after each change.
  */
 function causeList(files, showName, { open, ontoggle }) {
   function fileItem({ name, line, subtests }) {
@@ -156,7 +156,7 @@ function setDepth(row, depth) {
   row.style.setProperty("--depth", depth);
 }
 
-/** Turns a test's name on the console, or a path to its file, into its name on this page. Other queries stay as they are. */
+/** Converts a test name from the console, or a test's path, to its name on this page. Other queries are unchanged. */
 function withinSuite(query, topDirectories) {
   const [, path] = query.match(/^"?(.*?\/.*?)"?(?::\d+)*:?(?: [([].*[)\]])?$/) ?? [];
   const parts = path?.replace(/\.[cm]js$/, ".js").split("/") ?? [];

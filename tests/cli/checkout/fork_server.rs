@@ -1,4 +1,4 @@
-//! Tests that V8's runner would run in their program's fork server. The program is `fork_server.py`.
+//! Runs tests for which V8's upstream runner would use a fork server. `fork_server.py` stands in for the test binary.
 
 use std::fs;
 
@@ -129,7 +129,7 @@ fn a_failure_that_only_the_server_reports_is_flaky() {
         1,
         &["1 flaky", "ran server", "in the fork server"],
     );
-    // The rerun has the seed of the failure, and must not hide it by avoiding the server.
+    // A rerun restores the failure's seed, but must still use the fork server, or it would hide the failure.
     let ran = tree.run(&["mjsunit", "--flaky=fail", "--rerun-failed"]);
     assert_output(&ran, 1, &["1 flaky"]);
 }

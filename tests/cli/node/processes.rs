@@ -44,7 +44,7 @@ fn each_test_gets_a_number_an_empty_directory_outside_the_tree_and_files_for_its
 }
 
 #[test]
-fn tests_that_depend_on_where_their_temporary_directory_is_get_nodes_own() {
+fn node_test_dir_is_unset_for_tests_that_depend_on_its_location() {
     let is_unset = r#"test -z "$NODE_TEST_DIR" && test -n "$TEST_SERIAL_ID""#;
     let sources = [
         "# import '../common/assertSnapshot.js'",

@@ -607,7 +607,7 @@ fn exclusions_accumulate_and_beat_inclusions() {
 }
 
 #[test]
-fn an_exclusion_of_the_engine_or_a_test_keeps_the_suite_here() {
+fn excluding_the_engine_or_a_test_makes_the_suite_run_locally() {
     let project = Project::new("", "");
     for (input, code, text) in [
         ("!target", 0, "myjs, which other machines would need"),
@@ -1011,7 +1011,7 @@ fn a_link_at_the_top_of_the_project_is_sent_but_not_followed() {
 
 #[test]
 fn a_test_with_a_fresh_directory_has_its_own_temporary_one_on_a_worker_too() {
-    // There, `HOME` is the directory that all tests of the job share.
+    // On a worker, `HOME` is the directory that all tests of the job share.
     let test =
         r#"[ "$TMPDIR/" = "$TEST_TMPDIR" ] && [ "$TMPDIR" != "$HOME" ] && touch "$TMPDIR/a""#;
     let project = Project::new(test, "fresh-dir = true");

@@ -10,7 +10,7 @@ use super::{Running, command, command_with_history};
 
 const THERE: &str = "--set=work.env.THERE=1";
 
-/// Returns a test that blocks a local slot until `home` has the file `open`.
+/// Returns a test script that blocks a local slot until a file named `open` exists in `home`.
 fn gate(home: &Fixture) -> String {
     let open = home.path("open");
     format!(
@@ -236,7 +236,7 @@ fn a_hang_on_a_worker_is_checked_before_its_timeout_and_counted_once() {
     let script = r#"[ -e broken ] || exit 0; [ -z "$THERE" ] || exec sleep 1000; echo check >>checks; exit 1"#;
     let tree = Fixture::with(&[("a-gate", &gate(&home)), ("b-script", script)]);
     let runner = |args: &[&str]| command_with_history(&tree.root(), &home.root(), args);
-    // Only a test with a recorded duration is checked early.
+    // Run the test once first, because only a test with a recorded duration is cross-checked early.
     assert_output(
         &Ran(runner(&["mjsunit/b-script"]).output().unwrap()),
         0,
@@ -276,7 +276,7 @@ fn wait_for_events(log: &str, kind: &str, count: usize) {
 }
 
 #[test]
-fn failures_that_were_not_checked_are_marked_and_enter_no_list() {
+fn failures_without_a_cross_check_are_marked_and_not_written_to_expectations() {
     let home = Fixture::new();
     let tree = Fixture::with(&[("a-gate", &gate(&home)), ("b-passes", "true")]);
     for number in 10..40 {

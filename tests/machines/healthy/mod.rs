@@ -1,9 +1,9 @@
-//! Healthy projects are green and quiet, and use their peers. Any new warning, and any rule that keeps tests or
-//! files on this machine, must pass here.
+//! Checks that correctly configured projects pass without warnings, and use their peers. Any new warning, and any new
+//! rule that keeps tests or files on this machine, must pass these tests.
 //!
-//! Each of the [`projects`] has the droppings and variables of a working day. It must get its local
-//! verdicts from a discovered peer, leave its checkout clean, and keep its private files at home. Each action
-//! of that day must have the right exit code, and print only [the usual lines](USUAL_LINES).
+//! Each of the [`projects`] has the stray files and environment variables that everyday development leaves behind. A
+//! run with a discovered peer must have the same verdicts as a local run, leave the checkout clean, and send no
+//! private files. Each everyday command must have the right exit code, and print only [the usual lines](USUAL_LINES).
 
 mod projects;
 
@@ -31,7 +31,7 @@ const VARIABLES: [(&str, &str); 6] = [
     ("GITHUB_TOKEN", PRIVATE),
 ];
 
-/// The patterns of all that a green run may print: its header, progress, machines and summary.
+/// Patterns for every line that a passing run may print: its header, progress, machines and summary.
 const USUAL_LINES: [&str; 10] = [
     r"Rerunning 1 test that failed .*",
     r"Restored from the failures: --random-seed=-?\d+",
@@ -45,7 +45,7 @@ const USUAL_LINES: [&str; 10] = [
     r"\d+ tests?: \d+ passed.* s\)",
 ];
 
-/// The patterns of what a failing test adds: its block, whose details are indented, and how to rerun it.
+/// Patterns for the extra lines of a failing test: its block, whose details are indented, and how to rerun it.
 const FAILURE_LINES: [&str; 6] = [
     "FAIL .*",
     r"(\S+: )?error: .*",
@@ -55,11 +55,11 @@ const FAILURE_LINES: [&str; 6] = [
     r"\d+ tests?: .*1 failed.*",
 ];
 
-/// What is said once, when a build outside the checkout is sent.
+/// The notice that is printed once when a build outside the checkout is sent.
 const LINKED_BUILD: &str = "other machines get files from outside the checkout: [^,]*";
 
 struct HealthyProject {
-    /// Creates the project in an empty repository, with the functions of `prelude.sh`.
+    /// A shell script that creates the project in an empty repository. It can use the functions of `prelude.sh`.
     script: &'static str,
     /// Where the developer works, relative to that repository.
     dir: &'static str,
@@ -67,7 +67,7 @@ struct HealthyProject {
     suites: &'static [&'static str],
     /// The name of one test of the first suite.
     test: &'static str,
-    /// A file of that test, which fails if it ends with a `throw`.
+    /// A source file of `test`. Appending a `throw` to it makes the test fail.
     file: &'static str,
     /// The ignored paths that CI creates in its clone before it runs the tests.
     built: &'static str,
@@ -103,7 +103,7 @@ impl<'a> Workplace<'a> {
         workplace
     }
 
-    /// Runs a script where the developer works, if that exists yet.
+    /// Runs a script in the developer's working directory, or in the fixture's root if that doesn't exist yet.
     fn shell(&self, script: &str) {
         let mut shell = self.command("sh");
         if !self.dir().exists() {
@@ -176,7 +176,7 @@ impl<'a> Workplace<'a> {
     }
 }
 
-/// Asserts that an action has this exit code and summary, and prints only usual lines and `more_lines`.
+/// Asserts that a command has this exit code and summary, and prints only [`USUAL_LINES`] and `more_lines`.
 #[track_caller]
 fn assert_quiet(ran: &Ran, code: i32, summary: &str, more_lines: &[&str]) {
     assert_output(ran, code, &[summary]);
@@ -274,7 +274,7 @@ fn check_run_with_peer(workplace: &Workplace<'_>, peer: &Machine) {
     let (_, here) = workplace.run(|runner| runner.arg("--no-network"));
     assert!(here.len() >= 4 * project.suites.len(), "{here:?}");
 
-    // The only local slot is held, so the other tests need the peer.
+    // The first local test blocks the only local slot, so the other tests must run on the peer.
     let (ran, shared) = workplace.run(|runner| {
         let wait = wait_for_peer(project.suites);
         runner

@@ -40,7 +40,7 @@ struct Recipe {
     suites: Vec<(InputScope, Vec<Index>)>,
     /// The paths that the suites mention.
     mentioned: Vec<Index>,
-    /// Whether the run asks for other machines, besides `distribute = true`.
+    /// Whether the user explicitly requests other machines, independently of `distribute = true`.
     asks_for_machines: bool,
 }
 
@@ -192,7 +192,7 @@ impl Sample {
                 typed_in: None,
             });
         }
-        // A hidden file would keep its suite here, which the table of layouts covers.
+        // Don't mention hidden files: that makes the suite run locally, which the table of layouts already tests.
         let is_hidden_file = |path: &PathBuf| {
             link_chain(&root, path)
                 .iter()
@@ -290,7 +290,7 @@ impl Sample {
             .any(|ignored| place.starts_with(ignored))
     }
 
-    /// Whether the file at an absolute path stays here because it is hidden and untracked.
+    /// Whether the file at an absolute path is withheld from peers because it is hidden and untracked.
     fn withholds(&self, file: &Path) -> bool {
         let real = file.real_path().unwrap();
         let mut inputs = self
@@ -313,7 +313,7 @@ impl Sample {
         texts.map(|text| self.project.root.join(text)).collect()
     }
 
-    /// Whether the engine names a place, or a link among those that it names leads there.
+    /// Whether `place` is sent with the engine, either directly or as the target of a symlink that is.
     fn engine_reaches(&self, place: &Path) -> bool {
         let root = &self.project.root;
         let mut links = paths_in(root, false, 9);

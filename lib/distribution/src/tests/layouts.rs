@@ -646,7 +646,7 @@ fn type_exclusion(project: &mut ProjectSettings, pattern: &str) {
     });
 }
 
-/// Makes the suite's program its setup.
+/// Gives all of the suite's programs the role of a setup command.
 fn as_setup(_: &mut ProjectSettings, inputs: &mut PeerInputs) {
     for program in inputs.programs.values_mut() {
         program.role = ProgramRole::Setup;

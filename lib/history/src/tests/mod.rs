@@ -71,7 +71,7 @@ fn noted(id: &str, outcome: Outcome, millis: u32) -> NewVerdict {
 }
 
 impl HistoryReader {
-    /// Returns the tests of a configuration that no run has reached.
+    /// Returns the IDs of a configuration's tests that a run stopped before reaching.
     fn unrun(&self, configuration: &str) -> Result<Vec<String>, DatabaseError> {
         let tests = self.outstanding(configuration)?.into_iter();
         Ok(tests
@@ -670,7 +670,7 @@ fn a_file_leaves_wal_mode_and_keeps_its_results() {
 }
 
 #[test]
-fn a_run_of_few_tests_knows_only_their_results() {
+fn a_small_selection_loads_only_the_results_of_its_tests() {
     let place = Place::new();
     let results = [
         ("a (v)", Outcome::Fail),

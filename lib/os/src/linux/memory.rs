@@ -1,17 +1,16 @@
 //! The memory that trees of processes use, from `/proc`.
 //!
-//! - When a crash is rerun for its stack, the debugger's own process doesn't count. A
-//!   `--command-prefix` does.
+//! - When a crashed test is rerun under a debugger for its stack trace, the debugger's own memory is
+//!   excluded from the limit. The memory of a `--command-prefix` is included.
 //! - A warm engine is measured as a whole. If it exceeds the limit, it's replaced, and the test
-//!   runs again in a new process. Only that result counts.
+//!   runs again in a new process. Only the result of that second attempt is used.
 //!
-//! There is no limit:
+//! The memory limit doesn't apply:
 //!
-//! - On macOS and Windows, or on a Linux machine without `/proc`. If one is set there, `runner`
-//!   warns.
+//! - On macOS and Windows, or on a Linux machine without `/proc`. `runner` warns if a limit is set.
 //! - For `--debugger`, or a printed engine command that the user runs.
 //! - For setup commands, services and smoke tests.
-//! - While a warm engine exits, or replays the finished tests of one that was replaced.
+//! - While a warm engine exits, or replays the finished tests of the engine that it replaces.
 
 use std::fmt::Display;
 use std::fs;

@@ -472,8 +472,8 @@ impl MachineShares {
 }
 
 /// Formats `0 tests ran on this machine, 30 on bob (100% of test time).`, plus a line for each peer
-/// that was unused or dropped out. Peers that were merely not ready in time only count with `names_late_peers`.
-/// Returns `None` if no peer counts.
+/// that was unused or dropped out. Peers that merely weren't ready in time are only listed if `names_late_peers` is
+/// set. Returns `None` if no peer was used, and no requested peer needs an explanation.
 fn where_tests_ran(
     end: &RunEnd,
     shares: &MachineShares,
@@ -513,7 +513,7 @@ fn where_tests_ran(
         )),
         (true, reason) => Some(format!("used for only part of the run: {}", reason?)),
     };
-    // Don't repeat the run's fatal error, or the notice that has left a peer out.
+    // Don't repeat a reason that the run's fatal error or an earlier notice has already given.
     let is_explained = |peer: &PeerContribution| {
         let Some(why) = &peer.why_unused else {
             return false;

@@ -29,14 +29,14 @@ pub fn comparison_markdown(
     }
     text.push('\n');
 
-    // A feature that the engine has gained usually shows as tests that are no longer skipped.
+    // When an engine gains a feature, its tests usually go from skipped to passing, so list those as fixed.
     let unskipped = difference.new_tests.iter().filter(|test| {
         matches!(earlier.results.result_of(test), RecordedResult::Skipped(_))
             && is_pass(&later.results.result_of(test))
     });
     let mut fixed = files(&difference.newly_passing);
     fixed.extend(unskipped.map(|test| test.name.as_str()));
-    // Skipping a test would otherwise hide that it was broken.
+    // List tests that went from passing to skipped, or skipping a test would hide that it broke.
     let skipped = difference
         .skipped_now
         .iter()
@@ -69,7 +69,7 @@ pub fn comparison_markdown(
     )
 }
 
-/// Returns a run's scores by their titles. A run without a scored suite has the number of its passes instead.
+/// Returns a run's formatted scores, keyed by title. A run without a scored suite gets its pass count instead.
 fn scores(run: &ScoredResults) -> BTreeMap<String, String> {
     let partial = if run.is_partial { ", partial" } else { "" };
     let mut rows = BTreeMap::new();
@@ -107,7 +107,7 @@ fn is_pass(result: &RecordedResult) -> bool {
     matches!(result, RecordedResult::Verdict(verdict) if !verdict.is_failure())
 }
 
-/// Returns the names of these tests, which all modes, variants and subtests of a file share.
+/// Returns the distinct file names of these tests. All modes, variants and subtests of a file have the same name.
 fn files<'a>(tests: impl IntoIterator<Item = &'a ChangedTest>) -> BTreeSet<&'a str> {
     tests
         .into_iter()

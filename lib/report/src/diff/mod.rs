@@ -92,7 +92,7 @@ impl RunDiff {
         difference
     }
 
-    /// Like [`Self::between`], but a test that only one of two partial runs selected or reached is no change.
+    /// Like [`Self::between`], but if the comparison is partial, ignores tests that only one of the runs ran.
     pub(crate) fn of_changes(old: &RecordedResults, new: &RecordedResults) -> Self {
         let mut difference = Self::between(old, new);
         if difference.is_partial {

@@ -138,7 +138,7 @@ impl RecordedResults {
         }
     }
 
-    /// Adds what only the reader knows, after its last event.
+    /// Adds the selection and the skipped tests, which events don't contain. Call this after the last event.
     pub(super) fn finish(&mut self, reader: &EventLogReader) -> Result<(), RecordError> {
         reader.check_valid()?;
         self.selection = reader.info().selection_with_shard();

@@ -100,7 +100,8 @@ fn project(reader: &EventLogReader) -> String {
     format!("{}{}", name.display(), at_commit(reader))
 }
 
-/// Returns the lists of changes since an earlier run, and adds what that shows about each failure to `failing_since`.
+/// Returns the lists of changes since an earlier run. Also notes in `failing_since` how each failing test did in that
+/// run.
 fn changes(
     earlier: &ScoredResults,
     mut difference: RunDiff,

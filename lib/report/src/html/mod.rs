@@ -74,7 +74,9 @@ pub struct RunMetadata {
 /// The maximum number of configurations that the warning about an incomplete run lists.
 const MAX_NAMED_LABELS: usize = 5;
 
-/// The data of a page. A run's conclusion can still change after its page was written, as when a list is updated.
+/// The data of an HTML report, apart from the run's conclusion.
+///
+/// The conclusion can still change after the page is first written, as when an expectations file is updated.
 #[derive(Debug)]
 pub struct ReportPage {
     data: Value,
@@ -85,7 +87,7 @@ pub struct ReportPage {
 }
 
 impl ReportPage {
-    /// Returns the HTML file, for a run that has ended like this.
+    /// Renders the HTML file, with the conclusion from `end`.
     pub fn html(&mut self, end: &RunEnd) -> String {
         let (tone, text) = headline(end, self.is_cut);
         self.data["headline"] = json!({"tone": tone, "text": text});
@@ -430,7 +432,7 @@ fn warning(end: &RunEnd, is_cut: bool, unfinished_labels: &BTreeSet<String>) -> 
     }
     let mut conclusion = end.conclusion();
     let summary = &end.summary;
-    // A run's early end is its first gap, which the console abbreviates as `5 not run (interrupted)`.
+    // If the run stopped early, the first gap is the console's terse `5 not run (interrupted)`. Spell it out.
     if let (Some(stopped), Some(gap)) = (summary.stopped, conclusion.gaps.first_mut())
         && summary.not_run > 0
     {
@@ -495,7 +497,7 @@ struct AttemptEvidence {
     /// may exit with 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     rerun: Option<String>,
-    /// The variables that the commands take from the reader's shell.
+    /// The environment variables that the user must set in their shell for these commands to reproduce the result.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     variables: Vec<String>,
 }

@@ -107,7 +107,7 @@ pub fn merge(store: &RecordStore, mut parts: Vec<EventLogReader>) -> Result<u64,
         if is_matrix || parts.iter().any(has_other_settings) {
             run.test_command.clear();
             run.update_commands.clear();
-            // Readers before version 1.8 only know each label's first part, by its position.
+            // Readers before version 1.8 index `origins` by label, so start with the first part of each label.
             let first_part = |label| merger.labels.iter().position(|of_part| of_part == label);
             let first_parts = matrix.iter().filter_map(first_part);
             run.origins = first_parts.map(|part| origin(parts[part].info())).collect();
@@ -366,7 +366,7 @@ impl Merger {
                     self.renumber(part, &mut error.key);
                 }
                 if let Some(label) = self.labels.get(part) {
-                    // All shards are there, so being one makes no score partial.
+                    // The merge contains all shards, so ignore sharding when deciding whether the score is partial.
                     let whole = RunInfo {
                         shard: None,
                         ..self.parts[part].info().clone()
@@ -399,7 +399,7 @@ impl Merger {
         Ok(Some(body))
     }
 
-    /// Returns what tells a part from the others, such as `asan, shard 2 of 3`.
+    /// Returns a name that distinguishes a part from the others, such as `asan, shard 2 of 3`.
     fn part_name(&self, part: usize) -> Option<String> {
         let label = self.labels.get(part);
         let alike = (0..self.parts.len()).filter(|other| self.labels.get(*other) == label);

@@ -35,7 +35,7 @@ pub enum RunState {
     Finished,
 }
 
-/// How the lines start that only show a test's progress. They are two thirds of a log.
+/// The prefixes of the lines that only report a test's progress. These lines are two thirds of a log.
 const PROGRESS_LINES: [&[u8]; 2] = [br#"{"type":"test_placed""#, br#"{"type":"test_started""#];
 
 /// An iterator over the events of a log.
@@ -149,7 +149,7 @@ impl EventLogReader {
         if self.number.is_none() {
             return self;
         }
-        // Not every version has escaped the same characters. Most names have none of them.
+        // Versions differ in which characters they escape, so search for both forms. For most names, they are equal.
         let escaped = printable_json(json);
         let texts = BTreeSet::from([json, &escaped, "\"run_finished\""]);
         let finder = |text| Finder::new(text).into_owned();
@@ -534,7 +534,7 @@ impl RecordedCases {
         self.known().stable_ids.get(&test).cloned()
     }
 
-    /// Returns the position of a merged test's run in [`RunInfo::origins`], if its result says so.
+    /// Returns the index in [`RunInfo::origins`] of the run that a merged test came from, if the log records it.
     pub fn origin(&self, test: &TestName) -> Option<usize> {
         self.known().origins.get(test).copied()
     }

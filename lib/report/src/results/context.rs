@@ -153,9 +153,10 @@ impl ReporterContext {
             .into()
     }
 
-    /// Returns the context in which a test ran, and the test as it was known there. In a merged
-    /// run, that is the run that had it. Returns `None` if the log doesn't describe that run, since
-    /// the command of another one could pass.
+    /// Returns the context of the run that a test came from, and the test without its matrix label.
+    ///
+    /// In a merged log, that is one of the original runs. Returns `None` if the log doesn't describe that run, because
+    /// a command with another run's settings might not reproduce the failure.
     fn origin<'a>(&self, case: &'a TestCase) -> Option<(&Self, Cow<'a, TestCase>)> {
         let named = self.recorded.origin(&case.name);
         if self.run.matrix.is_empty() {
@@ -215,8 +216,10 @@ impl ReporterContext {
         Some(shell_words::command(origin.system(), &env, &[], &argv))
     }
 
-    /// Returns the variables of `--env NAME` in the run of a test. A record lacks their values, so the test's
-    /// commands only repeat its result in a shell that has them.
+    /// Returns the names of the variables that a test's run inherited through `--env NAME`.
+    ///
+    /// A record doesn't store their values, so the test's commands only reproduce its result in a shell that sets
+    /// them.
     pub fn inherited_variables<'a>(&'a self, case: &TestCase) -> impl Iterator<Item = &'a str> {
         let argv = self
             .origin(case)
@@ -226,7 +229,8 @@ impl ReporterContext {
             .map(|[_, name]| name.as_str())
     }
 
-    /// Returns the short command for the run's directory with these `args`, and with the test's seed and zone.
+    /// Returns a short `runner` command with these `args` and the test's seed and time zone, to use in the run's
+    /// directory.
     pub fn short_command(&self, case: &TestCase, mut args: Vec<String>) -> String {
         let start = &self.run.test_command;
         args.extend(seed_option(start, case.random_seed));
@@ -240,8 +244,10 @@ impl ReporterContext {
         command.trim_start().into()
     }
 
-    /// Returns `TZ` if the test had a zone that the run's commands don't set, as a rerun gives it that of its
-    /// failure. test262 has UTC anyway.
+    /// Returns the test's `TZ` variable if the run's commands don't already set it.
+    ///
+    /// This happens when a rerun restores the time zone of an earlier failure. UTC is omitted, since test262 uses it
+    /// anyway.
     fn restored_zone(&self, case: &TestCase) -> Option<(String, String)> {
         let (name, zone) = case.env.get_key_value("TZ")?;
         (zone != "UTC" && !self.run.again_env.contains_key(name))

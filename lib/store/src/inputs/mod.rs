@@ -10,7 +10,7 @@
 //!
 //! Permissions are preserved, except for the setuid, setgid and sticky bits, and directories get
 //! mode 755. A file that is deleted during the scan, such as a test's temporary file, is left out
-//! unless something names it. Files between 1 and 256 MiB are sent as deltas if the peer has one of
+//! unless a suite or the user refers to it. Files between 1 and 256 MiB are sent as deltas if the peer has one of
 //! the last eight versions.
 
 mod bases;

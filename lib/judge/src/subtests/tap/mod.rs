@@ -6,9 +6,9 @@
 //! failure.
 //!
 //! The lines after `not ok` are the failure's message, whether they are YAML, comments or plain
-//! text. A parent that fails only because a child did is not a subtest of its own. Durations at the
-//! end of a name, such as `# time=3ms` or `in 3ms`, are not part of it. tape's unnamed assertions
-//! are known only by their position, so adding one can shift the entries of a list.
+//! text. A parent that fails only because a child failed is not reported as a subtest. A trailing duration, such as `#
+//! time=3ms` or `in 3ms`, is removed from the name. Unnamed assertions of the `tape` framework are identified by
+//! position, so adding one can make expectations refer to the wrong assertions.
 
 mod diagnostics;
 
@@ -40,8 +40,8 @@ static DIRECTIVE: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"^(?i:skip|
 /// Matches failure lines that must not be ignored, regardless of their indentation.
 static FAILURE: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"^\s*(?:not ok\b|(?i:bail out!))"));
-/// How node:test reports an error after a test has ended. Only its exit code shows that otherwise, which a
-/// known failure would hide.
+/// Matches node:test's report of an error that occurred after a test ended. The only other sign of such an error is
+/// the exit code, which is nonzero anyway if the file has a known failure.
 static LATE_ERROR: LazyLock<Regex> = LazyLock::new(|| {
     constant_regex(
         r#"^# (?:Error|Warning): (?:Test .*|A resource) generated asynchronous activity after the test ended\."#,

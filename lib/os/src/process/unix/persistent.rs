@@ -192,7 +192,8 @@ impl ProcessSlot {
     ) -> Result<ProcessOutput, PersistentProcessError> {
         let answer =
             |stdout: &NonBlockingStream<'_>| ForkResponse::parse(stdout.kept(), limits.cap);
-        // With room for more than any valid response, a stream is rejected before it is cut.
+        // Capture more than any valid response needs, so that the parser rejects an oversized one before the stream is
+        // truncated.
         let cap = limits.cap.saturating_add(2 * MAX_HEADER);
         let (printed, response) = self.exchange(
             server,
@@ -264,8 +265,8 @@ impl ProcessSlot {
         })
     }
 
-    /// Sends a request, and waits until `answer` finds the response in standard output. Returns
-    /// everything that the process has printed meanwhile, and what `answer` made of it.
+    /// Sends a request, and waits until `answer` finds the response in standard output. Returns everything that the
+    /// process has printed meanwhile, and the response that `answer` parsed.
     fn exchange<T>(
         &mut self,
         engine: &mut PersistentProcess,

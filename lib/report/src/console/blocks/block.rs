@@ -107,7 +107,7 @@ impl FailureBlock {
             ));
         } else if let Some(note) = failure::cross_check_note(report)
             && !report.flaky()
-            // These can be thousands, so the footer counts them instead.
+            // There can be thousands of failures without a cross-check, so the footer prints their number instead.
             && !report.is_not_checked()
         {
             notes.push(note);
@@ -328,7 +328,7 @@ impl FailureBlock {
         if !self.counts {
             return None;
         }
-        // If merged runs differ, no short command has the right settings for all tests.
+        // Merged runs may have different settings, so print the full command from the test's own run.
         if !context.origins.is_empty() && !attempt.as_expected {
             let command = context.runner_command(case, &[])?;
             return Some(("Rerun:", with_bytes_shown(&command).into_owned()));

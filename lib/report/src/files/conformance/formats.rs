@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn a_selection_is_the_reason_if_every_selected_test_has_a_result() {
+    fn a_partial_score_is_attributed_to_the_selection_if_no_result_is_missing() {
         let scores = sample();
         let card = ScoreCard {
             lacks_results: false,

@@ -152,8 +152,8 @@ impl FailureCause {
     }
 }
 
-/// Replaces absolute paths with `FILE`, for a text that is published. A path ends at a space, because the
-/// words after it may be the reason for a failure.
+/// Replaces absolute paths with `FILE` in text that will be published. A space is assumed to end a path, so that the
+/// failure's reason after it is preserved.
 pub fn without_paths(text: &str) -> String {
     static PATH: LazyLock<Regex> = LazyLock::new(|| {
         constant_regex(
