@@ -2,7 +2,7 @@
 //!
 //! A test that loses its executor twice is a *suspect*: it may be what kills them. It then runs on
 //! this machine, as it would without peers. If it cannot, it gets one more attempt with a peer to
-//! itself, which clears the tests that only ran beside the culprit.
+//! itself, so that a test that only ran beside the culprit can pass.
 //!
 //! **An idle local slot doesn't wait for a silent peer.** If a local slot is idle, the run drops a peer
 //! after three seconds of silence, provided that this machine can run the peer's tests or the peer has
@@ -13,8 +13,8 @@
 //! - TCP's retransmissions can turn a two-second outage into three seconds of silence, so the peer may
 //!   be dropped and a long test restarted.
 //!
-//! If several peers go down at the same time, a test counts them as one loss. The same applies if the
-//! test itself takes the peers down before they report that it has started, which takes about 60 ms.
+//! A test that is passed on among peers that have all gone down is only charged with one loss, because none of them
+//! reports its start. That also spares a test that takes a peer down before that report, which takes about 60 ms.
 
 use std::time::Instant;
 
