@@ -50,6 +50,7 @@ fn the_summary_starts_with_both_scores_and_the_changed_files() {
 
     write("<b>*broken*", "throw 1");
     write("fixed", "");
+    write("new", "throw 1");
     write("half-fixed", fails_if_strict);
     tree.file("known-failures.txt", "test262/a/hidden SKIP\n");
     runner(&tree, "--write-expectations", 0);

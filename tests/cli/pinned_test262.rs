@@ -270,3 +270,21 @@ fn init_copies_the_pin_of_boas_list() {
     assert_output(&ran, 0, &["2 passed"]);
     assert!(!ran.all().contains("warning"), "{}", ran.all());
 }
+
+#[test]
+fn a_comparison_says_that_the_pin_has_moved() {
+    let project = PinnedProject::new(0);
+    project.assert_fetches(0);
+    project.assert_fetches(1);
+    assert_output(
+        &project.run("runs replay --against 1 --markdown changes.md"),
+        0,
+        &[],
+    );
+    let [before, now] = [0, 1].map(|index| &project.commits[index][..10]);
+    let changes = text(&project.tree, "changes.md");
+    assert!(
+        changes.contains(&format!("test262 has moved from commit {before} to {now}.")),
+        "{changes}"
+    );
+}

@@ -20,6 +20,7 @@ use crate::runner::args::from_matches;
 const AFTER_HELP: &str = "\
 A run is a number from 'runner runs list', last, last~N, or an event log.
 Actual outcomes are compared, so a changed expectation alone is not a failure.
+For Markdown, use 'runner runs replay NEW --against OLD --markdown FILE'.
 
 Exit codes:
   0  no newly failing tests

@@ -12,7 +12,7 @@ use crate::text::markdown::escape_markdown;
 /// The maximum number of files in a list.
 const MAX_FILES: usize = 50;
 /// The maximum size of a list in bytes, since a comment on GitHub is limited to 65,536 characters.
-const MAX_LIST_BYTES: usize = 12_000;
+const MAX_LIST_BYTES: usize = 10_000;
 
 /// Returns the comparison of two runs. `difference` is that of their results.
 pub fn comparison_markdown(
@@ -48,8 +48,19 @@ pub fn comparison_markdown(
             .filter(|(_, verdict)| verdict.is_failure())
             .map(|(test, _)| test.name.as_str()),
     );
+    let (broken, new): (Vec<_>, Vec<_>) = difference
+        .newly_failing
+        .iter()
+        .partition(|test| is_pass(&test.before));
+    let mut new_failures = files(new);
+    let known = difference
+        .new_tests
+        .iter()
+        .filter(|test| !is_pass(&later.results.result_of(test)));
+    new_failures.extend(known.map(|test| test.name.as_str()));
     let lists = [
-        ("Broken", files(&difference.newly_failing)),
+        ("Broken", files(broken)),
+        ("Failing, and not run before", new_failures),
         ("Fixed", &fixed - &failing),
         ("Fixed in part", &fixed & &failing),
         ("Passed before, now skipped", files(skipped)),
@@ -59,6 +70,14 @@ pub fn comparison_markdown(
     }
     for (label, files) in &lists {
         text.push_str(&file_list(label, files));
+    }
+    for (name, now) in &later.suite_commits {
+        if let Some(before) = earlier.suite_commits.get(name)
+            && before != now
+        {
+            let note = format!("{name} has moved from commit {before:.10} to {now:.10}.");
+            text.push_str(&format!("> {}\n\n", plain(&note)));
+        }
     }
     for note in &difference.notes {
         text.push_str(&format!("> {}\n\n", plain(&sentence(note))));

@@ -1,5 +1,7 @@
 //! The results of a run together with its scores, which is what reports compare.
 
+use std::collections::BTreeMap;
+
 use flotilla_messages::{Event, EventKind};
 
 use super::RecordedResults;
@@ -13,6 +15,8 @@ pub struct ScoredResults {
     pub title: String,
     /// See [`at_commit`].
     pub at_commit: String,
+    /// See [`RunInfo::submodules`](crate::record::RunInfo::submodules).
+    pub suite_commits: BTreeMap<String, String>,
     pub results: RecordedResults,
     pub scores: ConfigurationScores,
     /// Whether the scores lack some of the suite's tests.
@@ -25,6 +29,7 @@ impl ScoredResults {
         Self {
             title: run_title(reader),
             at_commit: at_commit(reader),
+            suite_commits: reader.info().submodules.clone(),
             results: RecordedResults::default(),
             scores: ConfigurationScores::from_record(reader),
             is_partial: reader.info().partial_because().is_some(),

@@ -213,7 +213,7 @@ impl ExpectationListWriter {
             next_run => lines.push(format!("A new run {next_run}.")),
         }
         if !updated.unrecorded.is_empty() {
-            lines.push("Cannot record these tests: they have no reliable result, or a SKIP, a pattern or a later list decides:".into());
+            lines.push("Cannot record these tests: they cannot be run, have no reliable result, or a SKIP, a pattern or a later list decides:".into());
             lines.extend(first_few("  ", &updated.unrecorded));
         }
         let [old, new] = [&old_text, &updated.text].map(|text| entry_lines(&self.updater, text));
