@@ -124,7 +124,7 @@ def joining(options: Namespace, work: Path) -> Iterator[Row]:
         for join in joins:
             join()
         what = f"until a peer is ready: {10 * small:,} unchanged files, against {small:,}"
-        yield ratio(what, options.runs(5), *joins, target=15)
+        yield ratio(what, options.runs(5), joins[0], joins[1], target=15)
 
 
 BENCHMARKS = [growth, selection, joining]
