@@ -105,11 +105,17 @@ pub fn main(
     })?;
     let mut matched = BTreeSet::new();
     let mut all = Vec::new();
-    for (reader, configuration) in readers
-        .iter()
-        .flat_map(|(reader, names)| names.iter().map(move |name| (reader, name)))
-    {
+    // All configurations of a history file share its IDs, so each file is only scanned once.
+    let mut queries = Vec::new();
+    for (reader, configurations) in &readers {
         let ids = reader.few_ids(|id| wanted.matches(TestIdParts::new(id).path, |_| ()))?;
+        queries.extend(
+            configurations
+                .iter()
+                .map(|configuration| (reader, configuration, ids.clone())),
+        );
+    }
+    for (reader, configuration, ids) in queries {
         let mut kept = reader.tests(configuration, ids.as_deref(), |test| {
             let name = TestIdParts::new(&test.id);
             let mut selectors = Vec::new();
