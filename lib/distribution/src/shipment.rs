@@ -5,8 +5,9 @@
 //! script. This requires that, locally, `--version` exits with code 0 and prints the same text on two calls, without
 //! the engine's own path.
 //!
-//! The same check applies to a command's program from a `PATH` directory outside both the project and the system, such
-//! as a version manager's shim. `jsc` has no `--version`, so only the file name of its library is compared.
+//! A command's program is also compared by `--version` if its `PATH` directory is outside both the project and the system,
+//! because a version manager's shim may start another version on a peer. `jsc` has no `--version`, so only the file
+//! name of its library is compared.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

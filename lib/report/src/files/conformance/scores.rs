@@ -141,7 +141,8 @@ impl FailureCause {
     }
 
     fn new(mut reason: FailureReason, line: Option<usize>, root: &str) -> Self {
-        // A path ends at a space, so the spaces of the project's own path must go first.
+        // `without_paths` ends a path at a space. Replace the spaces in the project's root first, or the rest of the
+        // root would be published.
         let message = plain_message(&reason.message).replace(root, &root.replace(' ', "_"));
         reason.message = without_paths(&message);
         Self {
