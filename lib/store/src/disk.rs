@@ -1,10 +1,9 @@
 //! File system helpers shared by the blob store and the workspaces.
 
 use std::fs::File;
-use std::io::ErrorKind;
 use std::path::Path;
 
-use flotilla_os::files::{create_private_dirs, private_options};
+use flotilla_os::files::{create_private_dirs, private_options, remove_if_present};
 use flotilla_os::{FileError, FileLock};
 
 /// The name of the file that is locked while its directory is in use.
@@ -17,10 +16,7 @@ pub(crate) fn create_directory(dir: &Path) -> Result<(), FileError> {
 
 /// Removes a file, unless it is gone already.
 pub(crate) fn remove_file(path: &Path) -> Result<(), FileError> {
-    match std::fs::remove_file(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        removed => removed.map_err(FileError::at("remove", path)),
-    }
+    remove_if_present(path).map_err(FileError::at("remove", path))
 }
 
 /// Locks a directory, which is created if it does not exist. Returns `None` if it is locked already.

@@ -26,6 +26,17 @@ pub fn write_checked(mut file: &File, bytes: &[u8]) -> io::Result<()> {
     check_written(file)
 }
 
+/// Removes a file. A file that does not exist is no error.
+///
+/// # Errors
+/// Any other I/O error.
+pub fn remove_if_present(path: &Path) -> io::Result<()> {
+    match std::fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}
+
 /// The metadata used to detect that a file has changed without reading it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct FileStamp {

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use flotilla_messages::ExitCode;
+use flotilla_os::files::remove_if_present;
 use flotilla_os::git::{GitCommand, GitLocation, records};
 use flotilla_os::{FileLock, is_repository, os_string};
 use flotilla_report::is_protected;
@@ -198,7 +199,7 @@ impl LockedCheckout<'_> {
         let mut args = vec!["fetch", "--no-tags"];
         if is_new || self.git_file("shallow").exists() {
             // A fetch that was killed leaves this lock file behind.
-            remove_if_there(&self.git_file("shallow.lock"))?;
+            remove_if_present(&self.git_file("shallow.lock"))?;
             args.push("--depth=1");
         }
         self.run(&[&args[..], &[remote, commit.as_str()]].concat())
@@ -238,7 +239,7 @@ impl LockedCheckout<'_> {
     /// Git sees the files that the interrupted checkout wrote as local changes, so they are staged first. Git
     /// then accepts the files that match `commit`, and still refuses to overwrite a file with other changes.
     fn recover(&self, commit: &CommitHash) -> Result<(), FetchError> {
-        remove_if_there(&self.git_file("index.lock"))?;
+        remove_if_present(&self.git_file("index.lock"))?;
         if self.has_local_commits(commit) {
             return Err(FetchError::LocalCommits(self.shown.clone()));
         }
@@ -305,12 +306,5 @@ impl LockedCheckout<'_> {
             command.env_remove(name);
         }
         command
-    }
-}
-
-fn remove_if_there(file: &Path) -> io::Result<()> {
-    match fs::remove_file(file) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        result => result,
     }
 }
