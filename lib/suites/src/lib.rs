@@ -50,6 +50,7 @@ pub use common::commit_hash::{CommitHash, CommitHashError};
 pub use common::error::{
     EngineError, HostError, OpenError, ProbeError, ReadError, UpstreamRunnerError,
 };
+pub use common::layout::V8_BUILD_CONFIG;
 pub use common::option_groups::{
     BuildFlags, BuildOptions, FlakyTestPolicy, MissingProgramPolicy, NodeOptions, SelectOptions,
     SuiteOptions, Test262Options, TestClassPolicy, V8Options,

@@ -6,7 +6,8 @@ use flotilla_messages::ExitCode;
 use flotilla_options::{Origin, SourcedValue, key};
 use flotilla_os::ReadRoot;
 use flotilla_suites::{
-    OpenError, TestTree, TreeDescription, TreeLayout, TreeOptions, classic_builds, host_arch,
+    OpenError, TestTree, TreeDescription, TreeLayout, TreeOptions, V8_BUILD_CONFIG, classic_builds,
+    host_arch,
 };
 
 use crate::request::BuildOptions;
@@ -15,8 +16,6 @@ use crate::request::BuildOptions;
 const OUT_GN: &str = "out.gn";
 /// The default build directory.
 const OUT: &str = "out";
-/// The file that describes a build.
-const CONFIG: &str = "v8_build_config.json";
 
 /// Why the requested builds cannot be selected.
 #[derive(Debug, PartialEq, thiserror::Error)]
@@ -189,7 +188,7 @@ pub fn choose(
             {
                 let dir = outdir.as_deref().unwrap_or(Path::new(OUT)).join(folder);
                 // A configured build is found without --buildbot (as in V8 7.0 to 8).
-                if root.join(&dir).join(CONFIG).is_file() {
+                if root.join(&dir).join(V8_BUILD_CONFIG).is_file() {
                     choice.outdir = Some(SourcedValue { value: dir, origin });
                 } else if builds.buildbot {
                     choice.shell_dir = Some(dir);
@@ -425,7 +424,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let configured = root.path().join("out/Debug");
         std::fs::create_dir_all(&configured).unwrap();
-        std::fs::write(configured.join(CONFIG), "{}").unwrap();
+        std::fs::write(configured.join(V8_BUILD_CONFIG), "{}").unwrap();
         let builds = BuildOptions {
             buildbot: true,
             ..BuildOptions::default()

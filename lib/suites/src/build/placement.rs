@@ -19,14 +19,12 @@ use flotilla_options::{OptionKey, Origin, SourcedValue, key};
 use flotilla_os::PathExt;
 
 use super::{BuildLocation, DEFAULT_DIRS};
-use crate::common::layout::TreeLayout;
+use crate::common::layout::{TreeLayout, V8_BUILD_CONFIG};
 use crate::common::option_groups::{BuildOptions, SuiteOptions};
 use crate::common::options::TreeOptions;
 
 const OUTDIR: OptionKey = key!(BuildOptions.outdir);
 const SHELL_DIR: OptionKey = key!(SuiteOptions.shell_dir);
-/// The file that makes a directory a build of V8.
-const V8_CONFIG: &str = "v8_build_config.json";
 
 /// A setting that specifies the path of a build directory or a program.
 #[derive(Clone, Debug)]
@@ -109,7 +107,7 @@ impl ChosenDirectory {
             .max_by_key(|dir| dir.origin)?;
         let (marker, defaults) = match location.layout {
             TreeLayout::Plain => (None, DEFAULT_DIRS),
-            TreeLayout::V8 => (Some(V8_CONFIG.into()), ["out", "out.gn"]),
+            TreeLayout::V8 => (Some(V8_BUILD_CONFIG.into()), ["out", "out.gn"]),
             TreeLayout::Node => {
                 let engine = OperatingSystem::HOST.program(location.engine_name.as_ref());
                 (Some(engine.into_owned()), DEFAULT_DIRS)
@@ -211,7 +209,7 @@ fn v8_build(
     let mut origin = outdir
         .as_ref()
         .map_or(Origin::Default, |named| named.origin);
-    if program_dir.is_some_and(|dir| dir.join(V8_CONFIG).is_file()) {
+    if program_dir.is_some_and(|dir| dir.join(V8_BUILD_CONFIG).is_file()) {
         let keys = [
             key!(BuildOptions.arch),
             key!(BuildOptions.mode),

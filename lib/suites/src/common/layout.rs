@@ -1,5 +1,8 @@
 //! The kinds of tree.
 
+/// The file that describes a build of V8, and so marks a directory as one.
+pub const V8_BUILD_CONFIG: &str = "v8_build_config.json";
+
 /// The layout of a tree, which provides its build, its variants and its groups of suites.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TreeLayout {

@@ -22,6 +22,7 @@ use super::instance::{ListedInstance, TestInstance};
 use super::repeats::{MAX_RUNS, RepeatSettings, TREE_BITS, shuffled};
 use super::tree::{SelectedSuite, SelectionGaps, TestTree};
 use crate::common::error::{EngineError, OpenError, ReadError};
+use crate::common::layout::V8_BUILD_CONFIG;
 use crate::common::unique;
 use crate::files::select::UnmatchedSelector;
 use crate::interface::{Conventions, ScoringMethod, SkipOrigin, SourceText, TreeLayout};
@@ -212,7 +213,7 @@ impl BuildMatrix {
                     .build
                     .dir
                     .iter()
-                    .map(|dir| dir.join("v8_build_config.json")),
+                    .map(|dir| dir.join(V8_BUILD_CONFIG)),
             );
             for suite in &tree.suites {
                 let dir = tree.run.options.test_root().join(&suite.name);

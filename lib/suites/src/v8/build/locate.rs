@@ -6,11 +6,10 @@ use flotilla_os::{ReadRoot, is_absent};
 
 use super::classic_mode;
 use crate::common::error::{OpenError, ReadError};
+use crate::common::layout::V8_BUILD_CONFIG;
 use crate::common::options::TreeOptions;
 use crate::files::names_in;
 
-/// The configuration file of a build.
-const CONFIG_FILE: &str = "v8_build_config.json";
 /// The directories in which V8's developers keep their builds, one per subdirectory: created by
 /// `tools/dev/gm.py` and by plain `gn`, respectively.
 const BUILD_PARENTS: [&str; 2] = ["out", "out.gn"];
@@ -81,7 +80,7 @@ pub fn config_of(options: &TreeOptions) -> Option<Vec<u8>> {
 /// # Errors
 /// A configuration that cannot be read.
 pub fn in_directory(root: &ReadRoot, dir: PathBuf) -> Result<Option<LocatedBuild>, OpenError> {
-    let file = dir.join(CONFIG_FILE);
+    let file = dir.join(V8_BUILD_CONFIG);
     match root.read(&file) {
         Ok(bytes) => Ok(Some(LocatedBuild { dir, file, bytes })),
         Err(error) if is_absent(&error) => Ok(None),
@@ -97,7 +96,7 @@ pub fn builds(root: &ReadRoot) -> Vec<String> {
             names_in(root, parent)
                 .iter()
                 .map(|name| format!("{parent}/{name}"))
-                .filter(|dir| root.join(dir).join(CONFIG_FILE).is_file()),
+                .filter(|dir| root.join(dir).join(V8_BUILD_CONFIG).is_file()),
         );
     }
     found.sort_unstable();
@@ -139,7 +138,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         for dir in builds {
             fs::create_dir_all(root.path().join(dir)).unwrap();
-            fs::write(root.path().join(dir).join(CONFIG_FILE), dir).unwrap();
+            fs::write(root.path().join(dir).join(V8_BUILD_CONFIG), dir).unwrap();
         }
         root
     }
@@ -157,7 +156,7 @@ mod tests {
         change(&mut options);
         let found = find(&options).map_err(|error| error.to_string())?;
         Ok(found.map(|found| {
-            assert_eq!(found.file, found.dir.join(CONFIG_FILE));
+            assert_eq!(found.file, found.dir.join(V8_BUILD_CONFIG));
             String::from_utf8(found.bytes).unwrap()
         }))
     }

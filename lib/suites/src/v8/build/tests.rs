@@ -7,6 +7,7 @@ use serde_json::{Map, Value};
 
 use super::{V8Build, host_arch};
 use crate::common::error::OpenError;
+use crate::common::layout::V8_BUILD_CONFIG;
 use crate::common::options::{ShellChoice, TreeOptions};
 use crate::expectations::{ConditionValue, ConditionVariables};
 use crate::interface::BuildMode;
@@ -15,8 +16,6 @@ use crate::v8::dialect::{
     V8_0, V8Dialect, V9_2,
 };
 use crate::{SuiteOptions, V8Options};
-
-const CONFIG_FILE: &str = "v8_build_config.json";
 
 fn named_keys(dialect: &V8Dialect) -> &'static [BuildConfigKey] {
     match dialect.build.keys {
@@ -58,7 +57,7 @@ fn newest(changes: &[(&str, Value)]) -> Vec<u8> {
 fn read(dialect: &V8Dialect, config: &[u8]) -> Result<V8Build, String> {
     let root = tempfile::tempdir().unwrap();
     fs::create_dir_all(root.path().join("out")).unwrap();
-    fs::write(root.path().join("out").join(CONFIG_FILE), config).unwrap();
+    fs::write(root.path().join("out").join(V8_BUILD_CONFIG), config).unwrap();
     let options = TreeOptions {
         root: root.path().into(),
         ..TreeOptions::default()
@@ -255,7 +254,11 @@ fn broken_configurations_are_refused_with_file_and_key() {
 fn options_must_agree_with_the_build() {
     let root = tempfile::tempdir().unwrap();
     fs::create_dir_all(root.path().join("out/build")).unwrap();
-    fs::write(root.path().join("out/build").join(CONFIG_FILE), config(&[])).unwrap();
+    fs::write(
+        root.path().join("out/build").join(V8_BUILD_CONFIG),
+        config(&[]),
+    )
+    .unwrap();
     let options = |arch: Option<&str>, mode: Option<&str>| TreeOptions {
         root: root.path().into(),
         arch: arch.map(String::from),
