@@ -42,6 +42,7 @@ declare -A shells=(
   [jsc]=$(from_debian jsc '^libjavascriptcoregtk-bin$' jsc || command -v jsc || true)
   [node]=$(command -v node || true)
   [qjs]=${FLOTILLA_QJS:-}
+  [qjs-2024]=${FLOTILLA_QJS_2024:-}
   [qjs-2025-04]=$(from_debian qjs '^quickjs$' qjs || true)
   [rhino]=$(command -v rhino || true)
   [sm]=$(from_debian sm '^libmozjs-[0-9]+-dev$' 'js[0-9]+' || true)
@@ -60,6 +61,10 @@ for file in conf/hosts/*.toml; do
   echo "== $host"
   (cd "$test262" && "$RUNNER" host check --host "$host" "$shell") >"$dir/$host.log" || failed+=("$host")
   cat "$dir/$host.log"
+  # The releases of qjs have one name, and each must get its host without --host.
+  if [[ $host == qjs* ]] && ! (cd "$test262" && "$RUNNER" host check "$shell") | cmp -s - "$dir/$host.log"; then
+    failed+=("$host")
+  fi
   # A host may skip what it can't run, but it must never fail a correct test. Rhino 1.7 has the bug that the check of
   # strict mode finds also without the host, so those failures are its own results.
   if grep '^no ' "$dir/$host.log" | sed "s/^/$host: /" | grep -v -e '(such tests are skipped)$' -e '^rhino: no *strict mode$'; then

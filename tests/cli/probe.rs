@@ -236,6 +236,41 @@ fn a_renamed_node_gets_its_shipped_host() {
 }
 
 #[test]
+fn an_older_qjs_gets_the_host_for_its_release_and_one_broken_feature_stays_red() {
+    let transfer = "delete ArrayBuffer.prototype.transfer;";
+    let of_2025 = format!("{transfer} delete Promise.try; delete Float16Array;");
+    let of_2024 = format!("{of_2025} delete WeakRef;");
+    for (removals, host, code, summary) in [
+        ("", "qjs", 0, "4 passed"),
+        (transfer, "qjs", 1, "2 failed"),
+        (&of_2025, "qjs-2025-04", 0, "1 skipped"),
+        (&of_2024, "qjs-2024", 0, "1 skipped"),
+    ] {
+        // The stand-in for qjs ignores all options, and removes features before it runs the files.
+        let tree = with_shell(
+            checkout(),
+            r#"for word; do case $word in -*) ;; *) set -- "$@" "$word";; esac; shift; done
+               exec $JS "$(dirname "$0")/removals.js" "$@""#,
+        );
+        fs::rename(tree.path("myjs"), tree.path("qjs")).unwrap();
+        tree.file("removals.js", removals);
+        tree.file(
+            "test/built-ins/Array/detaches.js",
+            "/*---\n---*/\n$262.detachArrayBuffer(new ArrayBuffer(1));",
+        );
+        let tests = ["built-ins/Array/detaches", "built-ins/Array/pass"];
+        let ran = tree.subcommand(&["--shell=./qjs", tests[0], tests[1]]);
+        assert_output(&ran, code, &[summary]);
+        assert_output(&tree.subcommand(&["host", "init", "./qjs"]), 0, &[]);
+        let written = support::runs::text(&tree, "host.toml");
+        assert!(
+            written.contains(&format!("extends = \"{host}\"")),
+            "{written}"
+        );
+    }
+}
+
+#[test]
 fn a_shell_that_needs_a_subcommand_or_lacks_closures_is_probed() {
     let scripts = [
         r#"[ "$1" = run ] || exit 2; shift; exec $JS "$@""#,

@@ -537,7 +537,7 @@ fn nothing_is_left_behind() {
 fn nothing_is_left_behind_by_a_runner_that_was_killed() {
     let tree = checkout();
     let tmp = tree.path("tmp");
-    let shell = tree.path("qjs");
+    let shell = tree.path("jsc");
     fs::create_dir(&tmp).unwrap();
     // The runner is killed while it starts this engine. The portable backend learns of a process
     // only after its start, so there the engine ends by itself, at the broken pipe.

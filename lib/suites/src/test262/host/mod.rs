@@ -77,6 +77,11 @@ const KINDS: &[(&str, &str, &str)] = &[
     kind!("node"),
     kind!("qjs"),
     (
+        "qjs-2024",
+        include_str!("../../../../../conf/hosts/qjs-2024.toml"),
+        "",
+    ),
+    (
         "qjs-2025-04",
         include_str!("../../../../../conf/hosts/qjs-2025-04.toml"),
         "",
@@ -179,6 +184,7 @@ struct HostFile {
     extends: Option<String>,
     shells: Vec<String>,
     recognized_by: Option<String>,
+    older_release: Vec<OlderRelease>,
     prelude: Option<PathBuf>,
     prelude_text: Option<String>,
     script: Option<RawGoalInvocation>,
@@ -204,6 +210,15 @@ impl HostFile {
     fn parse(name: &str, text: &str) -> Result<Self, HostError> {
         toml::from_str(text).map_err(|error| content_error(name, toml_message(&error, text)))
     }
+}
+
+/// An older release of a shell, which has the same name as the current one but needs another shipped host.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+struct OlderRelease {
+    host: String,
+    /// An expression that is true on this release.
+    recognized_by: String,
 }
 
 #[derive(Debug, Deserialize)]
@@ -343,6 +358,20 @@ impl HostConfig {
     pub(super) fn probe_expressions() -> Vec<(&'static str, String)> {
         shipped_files()
             .filter_map(|(kind, file)| Some((kind, file.recognized_by?)))
+            .collect()
+    }
+
+    /// Returns the shipped hosts for the older releases of the shell that `kind` describes, each with an
+    /// expression that is true on its release.
+    pub(super) fn older_releases(kind: &str) -> Vec<(&'static str, String)> {
+        let file = shipped(kind).and_then(|(text, _)| HostFile::parse(kind, text));
+        // A test checks that all shipped files parse, and that they only refer to shipped hosts.
+        let releases = file.unwrap_or_default().older_release.into_iter();
+        releases
+            .filter_map(|release| {
+                let host = Self::kinds().find(|host| *host == release.host)?;
+                Some((host, release.recognized_by))
+            })
             .collect()
     }
 

@@ -292,6 +292,7 @@ fn shells_without_intl_skip_its_tests() {
                 "engine262",
                 "hermes",
                 "qjs",
+                "qjs-2024",
                 "qjs-2025-04",
                 "quickjs-warm",
                 "rhino",
@@ -300,6 +301,14 @@ fn shells_without_intl_skip_its_tests() {
             .contains(kind),
             "{kind}"
         );
+    }
+}
+
+#[test]
+fn older_releases_only_refer_to_shipped_hosts() {
+    for (kind, file) in shipped_files() {
+        let known = HostConfig::older_releases(kind);
+        assert_eq!(known.len(), file.older_release.len(), "{kind}");
     }
 }
 
@@ -354,6 +363,38 @@ fn what_a_host_file_should_not_have_is_refused_with_its_place() {
         unknown.starts_with("unknown host 'no-such-kind'\n    hosts: boa builtin bun d8"),
         "{unknown}"
     );
+}
+
+/// A skip rule that is too broad would hide the failures of these tests.
+#[test]
+fn no_shipped_host_skips_the_neighbors_of_the_tests_that_it_cannot_run() {
+    let neighbors = [
+        (
+            "language/expressions/dynamic-import/a",
+            "",
+            "new Promise(f);",
+        ),
+        (
+            "built-ins/ArrayBuffer/a",
+            "features: [arraybuffer-transfer]",
+            "buffer.transfer().detached;",
+        ),
+        ("built-ins/TypeError/a", "", "assert.throws(TypeError, f);"),
+        (
+            "language/expressions/dynamic-import/syntax/a",
+            "features: [dynamic-import]\nnegative:\n  phase: parse\n  type: SyntaxError",
+            "import();",
+        ),
+    ];
+    for kind in HostConfig::kinds() {
+        let host = HostConfig::named(kind).unwrap();
+        for (name, matter, code) in neighbors {
+            let source = format!("/*---\n{matter}\n---*/\n{code}");
+            let matter = Frontmatter::read(source.as_bytes()).unwrap();
+            let reason = host.skip_reason(name, &matter, source.as_bytes());
+            assert_eq!(reason, None, "{kind} on {name}");
+        }
+    }
 }
 
 #[test]

@@ -6,6 +6,7 @@
 //! Tests that no draft can run are skipped.
 
 mod limits;
+mod releases;
 mod warm;
 
 use std::cell::RefCell;
@@ -122,7 +123,7 @@ const CANNOT_BLOCK: &str = "typeof Atomics === 'object' && (function () { \
     try { Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 1, 0); } catch (error) { return true; } })()";
 
 /// Returns the host for a run: the one specified by the user, the one that matches the shell's
-/// name, or else the result of a probe.
+/// name and release, or else the result of a probe.
 ///
 /// # Errors
 /// A host that cannot be read, or a shell on which tests cannot run.
@@ -133,7 +134,7 @@ pub fn host_of(run: &ProjectConfig) -> Result<HostConfig, HostError> {
         (None, TestProgram::Shell(shell)) => shell.relative(),
     };
     if let Some(kind) = HostConfig::kind_of_shell(Path::new(&shell)) {
-        return HostConfig::named(kind);
+        return HostConfig::named(releases::kind_for_run(kind, run));
     }
     match ShellProbe::for_run(run)?.find()? {
         // A broken engine also aborts after errors, so only the user can declare that aborts are
@@ -530,8 +531,10 @@ impl ShellProbe {
         Err(errors.swap_remove(0))
     }
 
-    /// Returns the finding for a shipped host, if the shell passes [`MATCH_CHECKS`] with it.
+    /// Returns the finding for a shipped host, or for the one that the shell's release needs in its
+    /// place, if the shell passes [`MATCH_CHECKS`] with it.
     fn try_shipped(&self, kind: &'static str) -> Result<Option<ProbeResult>, HostError> {
+        let kind = self.older_release(kind).unwrap_or(kind);
         let mut host = HostConfig::named(kind)?;
         let aborts = self.aborts(&host)?;
         host.uncaught.aborts = aborts;
