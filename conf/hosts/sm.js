@@ -37,6 +37,7 @@
         "  var pause = new Int32Array(new SharedArrayBuffer(4));\n" +
         "  var wait = Atomics.wait, load = Atomics.load, add = Atomics.add, store = Atomics.store;\n" +
         "  var exchange = Atomics.compareExchange, shared = getSharedObject, seen = load(board, 1);\n" +
+        "  var finished = { done: false };\n" +
         "  add(board, 0, 1);\n" +
         "  return { agent: {\n" +
         "    receiveBroadcast: function (receive) {\n" +
@@ -44,7 +45,8 @@
         "      seen = load(board, 1);\n" +
         "      var buffer = shared(), id = load(board, 3);\n" +
         "      add(board, 2, 1);\n" +
-        "      receive(buffer, id);\n" +
+        // A thread ends with its script, although Atomics.waitAsync may still be pending. Shells without `waitForDone` lack that too.
+        "      if (receive(buffer, id) instanceof Promise && typeof waitForDone === 'function') waitForDone(finished);\n" +
         "    },\n" +
         "    report: function (value) {\n" +
         "      var text = String(value);\n" +
@@ -56,7 +58,7 @@
         "      store(board, 4, 0);\n" +
         "    },\n" +
         "    sleep: function (milliseconds) { wait(pause, 0, 0, milliseconds); },\n" +
-        "    leaving: function () {},\n" +
+        "    leaving: function () { finished.done = true; },\n" +
         "    monotonicNow: monotonicNow,\n" +
         "  } };\n" +
         "})();\n";
