@@ -568,6 +568,26 @@ fn nothing_is_left_behind_by_a_runner_that_was_killed() {
 }
 
 #[test]
+fn a_harness_file_that_silences_print_fails_no_correct_test_and_hides_no_failure() {
+    let tree = checkout();
+    tree.file("harness/sm/non262.js", "function print() {}");
+    let negative = "negative:\n  phase: parse\n  type: SyntaxError\n";
+    for (matter, code, exit_code) in [
+        ("", "assert(true);", 0),
+        ("", "assert(false);", 1),
+        (negative, "var = ;", 0),
+        (negative, "var valid;", 1),
+    ] {
+        tree.file(
+            "test/staging/sm/silent.js",
+            format!("/*---\nincludes: [sm/non262.js]\n{matter}---*/\n{code}"),
+        );
+        let ran = tree.run(&["staging/sm/silent"]);
+        assert_eq!(ran.code(), Some(exit_code), "{code}: {}", ran.all());
+    }
+}
+
+#[test]
 fn tests_are_chosen_by_path_and_by_feature() {
     let tree = checkout();
     let count = |args: &[&str]| {

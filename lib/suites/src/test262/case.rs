@@ -31,6 +31,9 @@ const HARNESS_DIR: &str = "harness";
 /// Harness files for every test that is not `raw`. Asynchronous tests also need `ASYNC_INCLUDE`.
 const DEFAULT_INCLUDES: [&str; 2] = ["assert.js", "sta.js"];
 const ASYNC_INCLUDE: &str = "doneprintHandle.js";
+/// A harness file that declares an empty function `print`. The declaration is hoisted, so no code in the harness
+/// can save the real function first. Until April 2025, about 1,400 tests in `staging/sm` included this file.
+const SILENCING_INCLUDE: &str = "sm/non262.js";
 
 /// Strings that suggest that a test imports something: the keyword, and part of the name of a
 /// fixture, which may be imported by other means (ShadowRealm).
@@ -172,6 +175,15 @@ impl Test262SourceInfo {
         goal: &GoalInvocation,
         file: &[HostTemplatePiece],
     ) -> ProgressMarkers {
+        // A test that cannot print a mark is judged by its exit code and its error, like a `raw` test.
+        if self
+            .matter
+            .includes
+            .iter()
+            .any(|name| name == SILENCING_INCLUDE)
+        {
+            return ProgressMarkers::None;
+        }
         // `$DONE` may run although the script threw, and a shell may then report only a rejection.
         let may_be_excused = self.matter.has_flag("async")
             && self.matter.negative.is_none()
