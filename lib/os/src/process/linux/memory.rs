@@ -55,7 +55,13 @@ impl MemoryWatch {
         let bytes = match limit? {
             MemoryLimit::All(bytes) => bytes,
             MemoryLimit::Descendants(bytes) => {
-                processes.retain(|process| process.pid != leader);
+                // Until a child of the debugger has started the test's program, it is a copy of the
+                // debugger and reports the debugger's memory. On a busy machine, that can last a while.
+                let debugger = processes.iter().find(|process| process.pid == leader);
+                let debugger = debugger.and_then(ProcessMemory::program);
+                processes.retain(|process| {
+                    process.pid != leader && (debugger.is_none() || process.program() != debugger)
+                });
                 bytes
             }
         };
