@@ -45,7 +45,8 @@
         "      seen = load(board, 1);\n" +
         "      var buffer = shared(), id = load(board, 3);\n" +
         "      add(board, 2, 1);\n" +
-        // A thread ends with its script, although Atomics.waitAsync may still be pending. Shells without `waitForDone` lack that too.
+        // An agent's thread would end with its script, even while Atomics.waitAsync is pending. `waitForDone`, which older
+        // shells lack, keeps the thread alive until the agent calls `leaving`.
         "      if (receive(buffer, id) instanceof Promise && typeof waitForDone === 'function') waitForDone(finished);\n" +
         "    },\n" +
         "    report: function (value) {\n" +

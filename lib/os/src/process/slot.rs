@@ -50,7 +50,7 @@ impl ProcessLimits {
 pub enum MemoryLimit {
     /// All of them count.
     All(u64),
-    /// The first process is a debugger, and only the processes of other programs count.
+    /// The first process is a debugger, so the limit only applies to processes that run another program.
     Descendants(u64),
 }
 

@@ -19,8 +19,8 @@ pub(super) fn kind_for_run(kind: &'static str, run: &ProjectConfig) -> &'static 
 impl ShellProbe {
     /// Runs the shell, and returns the host that replaces `kind` if the shell is an older release.
     ///
-    /// A shell that cannot run the script is taken for the current release. Tests can then be listed
-    /// before the shell is built, and the smoke tests of a run report a broken shell.
+    /// A shell that cannot run the script is treated as the current release. Tests can then be
+    /// listed before the shell is built, and the smoke tests of a run report a broken shell.
     pub(super) fn older_release(&self, kind: &str) -> Option<&'static str> {
         let releases = HostConfig::older_releases(kind);
         if releases.is_empty() {
