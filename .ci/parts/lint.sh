@@ -17,7 +17,7 @@ step cargo check --quiet --locked --no-default-features
 for system in aarch64-apple-darwin x86_64-pc-windows-gnu; do
   if [ -d "$(rustc --print target-libdir --target $system)" ] || rustup target add $system; then
     TARGET_CC=$PWD/.ci/no-cc TARGET_AR=$PWD/.ci/no-cc \
-      step cargo clippy --locked --bins --examples --target $system --target-dir "$target/ci-ports"
+      step cargo clippy --locked --bins --examples --test portable --target $system --target-dir "$target/ci-ports"
   else
     echo "skipped: lint: needs Rust's target $system"
   fi

@@ -49,7 +49,10 @@ impl PausableClock {
 }
 
 /// Uninhabited, since Windows has no persistent processes.
-pub enum PersistentProcess {}
+///
+/// The private field hides that from other crates, whose portable code would otherwise be reported
+/// as unreachable.
+pub struct PersistentProcess(!);
 
 #[expect(missing_docs, reason = "see the docs for Linux")]
 mod absent {
@@ -63,7 +66,7 @@ mod absent {
 
     impl PersistentProcess {
         pub fn fits(&self, _: LaunchSpec<'_>, _: u32) -> bool {
-            match *self {}
+            self.0
         }
 
         pub fn start(_: &ProcessLauncher, _: LaunchSpec<'_>, _: &StopSwitch) -> io::Result<Self> {
@@ -79,7 +82,7 @@ mod absent {
             _: ProcessLimits,
             _: &StopSwitch,
         ) -> Result<ProcessOutput, flotilla_messages::warm::PersistentProcessError> {
-            match *engine {}
+            engine.0
         }
 
         pub fn run_unit_test(
@@ -89,7 +92,7 @@ mod absent {
             _: ProcessLimits,
             _: &StopSwitch,
         ) -> Result<ProcessOutput, flotilla_messages::warm::PersistentProcessError> {
-            match *server {}
+            server.0
         }
 
         pub fn retire(
@@ -98,7 +101,7 @@ mod absent {
             _: ProcessLimits,
             _: &StopSwitch,
         ) -> Option<ProcessOutput> {
-            match engine {}
+            engine.0
         }
 
         pub fn run_forked(
@@ -109,7 +112,7 @@ mod absent {
             _: &StopSwitch,
             _: Option<&dyn HangInspector>,
         ) -> Option<ProcessResult> {
-            match *server {}
+            server.0
         }
     }
 }
