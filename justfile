@@ -9,13 +9,23 @@ lint:
     cargo fmt --all
     CARGO_BUILD_WARNINGS=deny cargo clippy --workspace --all-targets
 
-# Run the unit tests, or those whose names match
-unit *filter:
-    cargo nextest run --workspace --lib {{filter}}
+# Run one crate's unit tests, or those whose names match, such as `just unit suites patterns::`
+unit crate *filter:
+    #!/usr/bin/env bash
+    set -euo pipefail
+    crate={{quote(trim_start_match(crate, "flotilla-"))}}
+    crates=$(basename -a actors/*/ lib/*/ messages runner | sort)
+    if ! grep -qxFe "$crate" <<<"$crates"; then
+      echo "error: there is no crate '$crate'; the crates are:" $crates >&2
+      exit 2
+    fi
+    cargo nextest run --package "flotilla-$crate" --package flotilla-test-features --lib {{filter}}
 
-# Run all tests that this machine can run, or those whose names match
-test *filter:
-    cargo nextest run --workspace {{filter}} -- $(.ci/runnable)
+# Run the tests that this machine can run, or those whose names match; `--in cli` builds only tests/cli
+[arg("program", long="in")]
+test program="" *filter:
+    cargo nextest run --workspace {{ if program == "" { "" } else { "--test " + program } }} {{filter}} \
+      -- $(.ci/runnable cargo test --workspace {{ if program == "" { "--tests" } else { "--test " + program } }})
 
 # Run tests and accept what they print as their snapshots; then read the difference
 snapshots *filter:

@@ -1,0 +1,3 @@
+//! This package only enables features. See its `Cargo.toml`.
+
+fn main() {}
