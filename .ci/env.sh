@@ -9,6 +9,8 @@ PATH=$PATH:$tools/bin
 export CARGO_TERM_COLOR=never
 # A snapshot that differs fails its test, and leaves no file.
 export INSTA_UPDATE=no
+# A plain `cargo test` only runs a sample of each costly table.
+export WHOLE_TABLES=1
 
 has() { command -v "$1" >/dev/null; }
 

@@ -129,3 +129,18 @@ impl crate::OutputDiff {
         }
     }
 }
+
+/// Whether tests go through all rows of their tables, as they do in the scripts in `.ci`. A plain
+/// `cargo test` only runs a [`sample`] of the costly ones.
+pub fn runs_whole_tables() -> bool {
+    ["WHOLE_TABLES", "WHOLE_MATRICES"]
+        .iter()
+        .any(|name| std::env::var_os(name).is_some())
+}
+
+/// Returns every fourth row of a costly table, starting with the first, unless
+/// [all rows are wanted](runs_whole_tables).
+pub fn sample<T>(rows: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
+    rows.into_iter()
+        .step_by(if runs_whole_tables() { 1 } else { 4 })
+}

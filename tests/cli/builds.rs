@@ -33,12 +33,13 @@ fn table(project: impl Fn() -> Fixture, rows: &[&str]) -> String {
     let outside = outside.root().display().to_string();
 
     let mut text = String::new();
+    let repeated = Vec::from_iter(support::sample(rows));
     for row in rows {
         let tree = project();
         let ran = run(&tree, &row.replace("$OUTSIDE", &outside));
         for program in programs_that_ran(&tree)
             .iter()
-            .filter(|path| !path.starts_with('/'))
+            .filter(|path| !path.starts_with('/') && repeated.contains(&row))
         {
             let broken = project();
             broken.program(

@@ -16,9 +16,9 @@ fn talkative() -> Fixture {
 #[test]
 fn every_style_shows_the_requested_output() {
     let tree = talkative();
-    for style in [
+    for style in support::sample([
         "bar", "plain", "mono", "color", "dots", "verbose", "ci", "stream",
-    ] {
+    ]) {
         for (which, passed, failed) in [
             ("all", true, true),
             ("passed", true, false),

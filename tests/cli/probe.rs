@@ -80,7 +80,7 @@ fn a_value_that_only_reads_like_the_expected_error_does_not_pass_on_a_probed_she
     let own = "throw new Test262Error('x');";
     assert_output(&run("Test262Error", own), 0, &["1 passed"]);
     assert_output(&run("TypeError", THROWS_TEXT), 1, &["only looks like one"]);
-    for (kind, code) in [
+    for (kind, code) in support::sample([
         ("TypeError", "class E extends TypeError {} throw new E();"),
         ("TypeError", "try { null.x; } catch (e) { throw '' + e; }"),
         ("OwnError", "null.x;"),
@@ -89,7 +89,7 @@ fn a_value_that_only_reads_like_the_expected_error_does_not_pass_on_a_probed_she
             "TypeError",
             "var error = new RangeError('x'); error.name = 'TypeError'; throw error;",
         ),
-    ] {
+    ]) {
         assert_output(&run(kind, code), 2, &["could forge"]);
     }
 }
@@ -154,7 +154,7 @@ fn without_capture_the_smoke_tests_of_a_shell_stay_unseen() {
 
 #[test]
 fn nothing_passes_on_a_shell_that_cannot_tell_a_failure() {
-    for (script, reason) in [
+    for (script, reason) in support::sample([
         ("exec sleep 100", "did not finish"),
         ("kill -SEGV $$", "signal 11"),
         ("cat", "standard input"),
@@ -163,7 +163,7 @@ fn nothing_passes_on_a_shell_that_cannot_tell_a_failure() {
             "it crashes on this script",
         ),
         ("$JS \"$1\"; exit 0", "an uncaught exception"),
-    ] {
+    ]) {
         let tree = with_shell(checkout(), script);
         let limit = if script.contains("sleep") { "1" } else { "60" };
         let ran = tree.subcommand(&[
@@ -240,12 +240,12 @@ fn an_older_qjs_gets_the_host_for_its_release_and_one_broken_feature_stays_red()
     let transfer = "delete ArrayBuffer.prototype.transfer;";
     let of_2025 = format!("{transfer} delete Promise.try; delete Float16Array;");
     let of_2024 = format!("{of_2025} delete WeakRef;");
-    for (removals, host, code, summary) in [
+    for (removals, host, code, summary) in support::sample([
         ("", "qjs", 0, "4 passed"),
         (transfer, "qjs", 1, "2 failed"),
         (&of_2025, "qjs-2025-04", 0, "1 skipped"),
         (&of_2024, "qjs-2024", 0, "1 skipped"),
-    ] {
+    ]) {
         // The stand-in for qjs ignores all options, and removes features before it runs the files.
         let tree = with_shell(
             checkout(),
@@ -487,7 +487,7 @@ fn only_a_panic_of_gos_runtime_turns_a_known_failure_red() {
 fn a_rejection_only_excuses_the_usual_exit_of_a_finished_test() {
     let report = "echo 'Error: unhandled rejection' >&2";
     let usual = "echo Test262:End; exit 1";
-    for (matter, end, code) in [
+    for (matter, end, code) in support::sample([
         ("", usual, 0),
         ("", "exit 1", 1),
         ("", "echo Test262:End; exit 2", 1),
@@ -504,7 +504,7 @@ fn a_rejection_only_excuses_the_usual_exit_of_a_finished_test() {
             0,
         ),
         ("flags: [raw]", "exit 1", 1),
-    ] {
+    ]) {
         let tree = with_special_test(
             matter,
             &format!("{report}; {end}"),
@@ -544,7 +544,7 @@ const EARLY_ERROR: &str = "negative: {phase: parse, type: SyntaxError}";
 
 #[test]
 fn a_cause_has_the_engines_own_words() {
-    for (matter, printed, cause) in [
+    for (matter, printed, cause) in support::sample([
         (
             "",
             "Line 1:5 Unexpected token",
@@ -575,7 +575,7 @@ fn a_cause_has_the_engines_own_words() {
             r"TypeError: no\n$DONOTEVALUATE();",
             "TypeError: no, expected a SyntaxError",
         ),
-    ] {
+    ]) {
         let tree = with_special_test(matter, &format!(r"printf '{printed}\n'; exit 64"), ":");
         assert_output(&tree.subcommand(&["language/special"]), 1, &[cause]);
     }
@@ -661,7 +661,7 @@ fn the_probe_skips_dynamic_imports_only_if_the_shell_cannot_load_them() {
     let test = "/*---\nflags: [async, noStrict]\nfeatures: [dynamic-import]\n---*/\n\
                 import('./imported_FIXTURE.js').then(function () { $DONE(); }, $DONE);";
     // The last two shells move the file away from its neighbors, and crash on an import.
-    for (script, code, summary) in [
+    for (script, code, summary) in support::sample([
         ("exec $JS \"$1\"", 0, "2 passed"),
         (
             "mkdir -p away; cp \"$1\" away/$$.js; exec $JS away/$$.js",
@@ -673,7 +673,7 @@ fn the_probe_skips_dynamic_imports_only_if_the_shell_cannot_load_them() {
             1,
             "1 crashed",
         ),
-    ] {
+    ]) {
         let tree = project(script);
         tree.file("test262/test/language/dynamic/imports.js", test);
         tree.file("test262/test/language/dynamic/imported_FIXTURE.js", "");

@@ -72,7 +72,7 @@ fn shell(tree: &Fixture, script: &str) -> Ran {
 type Scenario = (&'static str, &'static str, &'static str, i32, &'static str);
 
 fn check(project: fn() -> Fixture, scenarios: &[Scenario]) {
-    for &(actions, last, tests, code, text) in scenarios {
+    for &(actions, last, tests, code, text) in support::sample(scenarios) {
         let tree = project();
         let before = shell(&tree, actions);
         assert_eq!(before.code(), Some(0), "{actions}\n{}", before.all());

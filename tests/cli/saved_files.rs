@@ -71,7 +71,7 @@ const FORMS: [Form; 9] = [
 #[track_caller]
 fn stays_red(create: fn() -> Fixture, files: &[(&str, &str)], args: &str, result: &str) {
     let (path, text) = files[files.len() - 1];
-    for Form { name, save, cause } in FORMS {
+    for Form { name, save, cause } in support::sample(FORMS) {
         let tree = create();
         for (path, text) in files {
             tree.file(path, text);
@@ -453,15 +453,20 @@ fn the_largest_result_is_replayed_also_after_a_retry() {
         SUITE,
         "files = 'a.sh'\ncommand = 'sh {file}'\njudge.subtests = 'tap'",
     );
+    let count = if support::runs_whole_tables() {
+        250_000
+    } else {
+        2500
+    };
     tree.file(
         "test/s/a.sh",
-        "echo 1..250000; echo not ok; yes ok | head -249999",
+        format!("echo 1..{count}; echo not ok; yes ok | head -{}", count - 1),
     );
     assert_output(&tree.subcommand(&["--events=log", "--retries=2"]), 1, &[]);
     assert_output(
         &tree.subcommand(&["runs", "replay", "log"]),
         1,
-        &["250000 subtests"],
+        &[&format!("{count} subtests")],
     );
 }
 

@@ -85,7 +85,7 @@ fn check_column(tree: &Fixture, settings: &str, tests: &str, foreign: &[String])
     let usual = list("", "");
     assert_output(&usual, 0, &[]);
     let mut silent = Vec::new();
-    for option in options() {
+    for option in support::sample(options()) {
         let key = option.key();
         let mut cells = Vec::new();
         if !option.rule.key_only {

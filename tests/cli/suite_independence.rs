@@ -70,7 +70,7 @@ fn a_suite_does_not_depend_on_its_neighbors() {
     add_suites(&tree);
     for suite in SUITES {
         let others = Vec::from_iter(SUITES.into_iter().filter(|other| *other != suite));
-        for options in OPTION_SETS {
+        for options in support::sample(OPTION_SETS) {
             let alone = listing(&tree, &[suite], suite, options);
             for neighbors in [&others[..1], &others[1..], &others] {
                 let present = [neighbors, &[suite]].concat();

@@ -42,12 +42,12 @@ fn a_submodule_that_the_engine_loads_is_not_taken_for_a_harness() {
 
 #[test]
 fn a_submodule_that_was_removed_renamed_or_vendored_since_is_there_in_old_commits() {
-    for later in [
+    for later in support::sample([
         "git rm -qf lib; engine SUM=5; commit removes",
         "git rm -q --cached lib; echo /lib >>.gitignore; commit forgets; git tag -f good adds",
         "git mv lib moved; sed -i s/lib/moved/g src/engine.sh; commit moves",
         "git rm -qf lib; put lib/part.sh PART=3; commit vendors; echo mine >lib/mine",
-    ] {
+    ]) {
         with_roll(later).finds_the_bug();
     }
 }
@@ -124,7 +124,7 @@ fn tests_in_a_submodule_are_those_of_the_starting_commit() {
     let lax = "git -C test checkout -q lax";
     let strict = "git -C test checkout -q main";
     let lost = "git update-index --cacheinfo 160000,1111111111111111111111111111111111111111,test";
-    for history in [
+    for history in support::sample([
         format!("{add}; {lax}; {PLAIN}; {strict}; commit roll"),
         format!("put test/s/sum.sh true; {PLAIN}; {add}; commit moves"),
         format!(
@@ -137,7 +137,7 @@ fn tests_in_a_submodule_are_those_of_the_starting_commit() {
             "{add}; git add -A; {lost}; git commit -qm good; git tag good
              engine SUM=5; git add src; git commit -qm bug; commit roll"
         ),
-    ] {
+    ]) {
         Project::new(&format!("{upstream}; {history}")).finds_the_bug();
     }
 }
@@ -199,12 +199,12 @@ fn a_worktree_a_sparse_checkout_and_a_detached_head_are_restored() {
     let history = format!(
         "put docs/a 1; put test/other/a 1; {PLAIN}; put docs/a 2; put test/other/b 2; commit c5"
     );
-    for form in [
+    for form in support::sample([
         "cd ..; mv project first; git -C first worktree add -q ../project",
         "git sparse-checkout set src test/s",
         "git checkout -q --detach",
         "git tag main good",
-    ] {
+    ]) {
         Project::new(&format!("{history}; {form}")).finds_the_bug();
     }
 }
@@ -264,7 +264,7 @@ fn changes_that_git_cannot_stash_are_saved_one_by_one() {
 
 #[test]
 fn changes_of_file_type_and_changes_that_are_only_staged_are_saved() {
-    for (work, message) in [
+    for (work, message) in support::sample([
         (
             "rm notes; mkdir notes; echo edit >notes/a",
             "Reverted notes/a; see 'git show ",
@@ -278,7 +278,7 @@ fn changes_of_file_type_and_changes_that_are_only_staged_are_saved() {
             "echo edit >new; git add new; rm new; : >later; git add -N later",
             "for the staged version of new",
         ),
-    ] {
+    ]) {
         let build = format!("--build={work}; false");
         let project = Project::new(&format!("{PLAIN}; put dir/file 1; commit c5"));
         assert_output(&project.bisect(&["s/sum", &build]), 2, &[message]);
@@ -287,7 +287,7 @@ fn changes_of_file_type_and_changes_that_are_only_staged_are_saved() {
 
 #[test]
 fn work_that_a_checkout_would_lose_is_refused() {
-    for (work, message) in [
+    for (work, message) in support::sample([
         ("echo edit >notes", "\n  notes"),
         (
             "echo edit >lib/part.sh; git config submodule.lib.ignore all",
@@ -313,7 +313,7 @@ fn work_that_a_checkout_would_lose_is_refused() {
             "git rev-parse good >.git/MERGE_HEAD",
             "finish or abort the merge",
         ),
-    ] {
+    ]) {
         assert_output(&with_roll(work).bisect(&["s/sum"]), 2, &[message]);
     }
 }

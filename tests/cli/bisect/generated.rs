@@ -368,8 +368,8 @@ fn many_histories_have_no_wrong_commit() {
 fn bisect_histories(default_count: u64) {
     let first = variable("BISECT_SEED", 0);
     let count = variable("BISECT_HISTORIES", default_count);
-    let mut exact = 0;
-    for seed in first..first + count {
+    let (mut exact, mut ranges) = (0, 0);
+    for seed in support::sample(first..first + count) {
         println!("BISECT_SEED={seed}");
         let mut rng = Rng::with_seed(seed);
         let (commits, planted) = generate(&mut rng);
@@ -389,10 +389,8 @@ fn bisect_histories(default_count: u64) {
             exact += 1;
         } else {
             assert!(range(&ran).contains(&subject), "{subject}\n{}", ran.all());
+            ranges += 1;
         }
     }
-    println!(
-        "{count} histories: {exact} exact commits, and {} ranges with the commit",
-        count - exact
-    );
+    println!("{exact} exact commits, and {ranges} ranges with the commit");
 }

@@ -243,14 +243,14 @@ fn hanging(in_build: bool, number: u32) -> (Fixture, Child) {
 #[test]
 fn ctrl_c_at_each_step_restores_the_working_tree() {
     // The rate is measured at commit 8, 0 is the good one, and the search begins at 4.
-    for (in_build, number) in [
+    for (in_build, number) in support::sample([
         (true, 8),
         (false, 8),
         (true, 0),
         (false, 0),
         (true, 4),
         (false, 4),
-    ] {
+    ]) {
         let (tree, child) = hanging(in_build, number);
         kill_process(Pid::from_child(&child), Signal::INT).unwrap();
         assert_output(&Ran(child.wait_with_output().unwrap()), 3, &["interrupted"]);

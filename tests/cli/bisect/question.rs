@@ -55,7 +55,7 @@ fn a_commit_that_only_adds_the_assertion_is_not_blamed_wherever_the_assertion_is
         ("shared/check", "ln -sf ../../shared/check test/s/sum.sh"),
     ];
     let step = if support::runs_whole_matrices() { 1 } else { 2 };
-    for (file, setup) in places.into_iter().step_by(step) {
+    for (file, setup) in support::sample(places.into_iter().step_by(step)) {
         Project::new(&format!(
             "{setup}
              put {file} true; commit good; engine SUM=5; commit bug c3; sum_test {file}; commit assertion c5"
@@ -100,11 +100,11 @@ fn tests_that_were_renamed_or_deleted_since_are_gone_in_old_commits_too() {
 
 #[test]
 fn tests_are_put_in_place_after_a_build_that_overwrites_or_deletes_them() {
-    for damage in [
+    for damage in support::sample([
         "echo true >test/s/sum.sh",
         "rm -rf test",
         "git checkout -q good -- test",
-    ] {
+    ]) {
         Project::new(&format!(
             "echo '{damage}' >>build.sh; put test/s/sum.sh true; commit good; engine SUM=5; commit bug c3
              sum_test test/s/sum.sh; commit assertion"
@@ -119,7 +119,7 @@ fn a_test_that_the_build_copies_is_that_of_the_starting_commit() {
         "suite test/s 'out/engine out/s/{name}.sh'",
         "suite test/s 'out/engine {file}' \"dir = '../../out/s'\"",
     ];
-    for suite in suites {
+    for suite in support::sample(suites) {
         Project::new(&format!(
             "{suite}; echo 'mkdir -p out/s; cp test/s/sum.sh out/s/' >>build.sh
              put test/s/sum.sh true; commit good; engine SUM=5; commit bug c3
@@ -170,7 +170,7 @@ command = 'out/engine out/{name}'"
 
 #[test]
 fn marks_of_skip_and_failure_are_ignored() {
-    for mark in ["SKIP", "FAIL"] {
+    for mark in support::sample(["SKIP", "FAIL"]) {
         let project = Project::new(&format!(
             "echo 'expectations = [\"known.txt\"]' >runner.toml; : >known.txt
              commit good; engine SUM=5; echo 's/sum {mark}' >known.txt; commit bug c3; : >known.txt; commit unmark"
@@ -283,7 +283,7 @@ fn a_file_that_may_be_the_harness_or_the_engine_gives_the_commits_of_both_readin
         "suite test/s 'sh src/engine.sh {file}'; put src/lib.sh 'SUM=4; FAST=4'; engine '. src/lib.sh'; commit good
          put src/lib.sh 'SUM=4; FAST=5'; commit innocent c3; engine '. src/lib.sh; SUM=$FAST'; commit bug c5",
     ];
-    for history in histories {
+    for history in support::sample(histories) {
         let ran = Project::new(history).bisect(&["s/sum"]);
         assert_output(&ran, 1, &["The answer depends on these files"]);
         let stdout = ran.stdout();

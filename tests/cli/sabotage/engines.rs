@@ -298,7 +298,7 @@ fn host_check_finds_what_a_warm_engine_does_wrong() {
             .subcommand(&["host", "check", ENGINE, "--host", "host.toml"])
     };
     assert_output(&check("", ""), 0, &["yes  --warm: no state passes"]);
-    for (old, new, words) in [
+    for (old, new, words) in support::sample([
         (
             "Done:\" + line[1]",
             "Done:7\" + line[1]",
@@ -319,7 +319,7 @@ fn host_check_finds_what_a_warm_engine_does_wrong() {
             "((f) => f())(() => {",
             "'promise jobs run' is FAIL warm",
         ),
-    ] {
+    ]) {
         assert_output(&check(old, new), 1, &[words, "cannot be trusted"]);
     }
 }

@@ -266,7 +266,7 @@ fn check_rows(project: &Project, rows: Vec<(Fault, String)>, run: impl Fn(&[&str
     );
 
     let mut wrong = Vec::new();
-    for (fault, test) in rows {
+    for (fault, test) in support::sample(rows) {
         project.build(ENGINE, fault.defect);
         let ended = run(&[&test, "--timeout", fault.timeout]);
         let mut green = ended.colors(project);

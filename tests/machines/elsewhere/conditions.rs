@@ -297,7 +297,7 @@ const SHARED: Layout = Layout {
 
 #[test]
 fn a_broken_runtime_file_is_not_replaced_by_an_installed_one() {
-    for layout in [CMAKE, CARGO, OLDER_CARGO, PREFIX, VENV, LINKED, SHARED] {
+    for layout in support::sample([CMAKE, CARGO, OLDER_CARGO, PREFIX, VENV, LINKED, SHARED]) {
         // Without its library, the engine falls back to one that works.
         let test = format!(
             "find -L . -type f; library=$(dirname $(readlink /proc/$$/exe))/{}\n\
@@ -347,13 +347,13 @@ fn an_engine_that_is_started_by_name_is_the_projects() {
     const CHECK: &str =
         "library=$(dirname $(readlink /proc/$$/exe))/../lib/std\n[ ! -e $library ] || . $library";
     let with_shebang = format!("#!/usr/bin/env myjs\n{CHECK}");
-    for (command, test) in [
+    for (command, test) in support::sample([
         ("myjs {file}", CHECK),
         ("timeout 60 myjs {file}", CHECK),
         ("tools/wrapper {file}", CHECK),
         ("sh {file}", "myjs check"),
         ("{file}", &with_shebang),
-    ] {
+    ]) {
         // Unlike `out`, a hidden directory is only sent for the command's own program, or on request.
         for prefix in ["out", ".dist"] {
             let project = Project::new("", "");

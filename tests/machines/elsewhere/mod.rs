@@ -87,7 +87,7 @@ fn is_as_here(runner: impl Fn(&Path, &[&str]) -> Ran, there: &[&str]) {
         (bad.root(), "--timeout=4", 1),
         (demo.root().join("demo"), "--timeout=60", 0),
     ];
-    for (root, option, code) in trees {
+    for (root, option, code) in support::sample(trees) {
         let reports = |more: &[&str]| {
             let files = ["json", "xml"].map(|name| demo.path(name));
             let [json, junit] = files.each_ref().map(|file| file.to_str().unwrap());

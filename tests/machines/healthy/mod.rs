@@ -222,7 +222,10 @@ fn check(project: &HealthyProject) {
     let (own, peer) = paired_machines();
     let workplace = Workplace::new(project, own);
     check_run_with_peer(&workplace, &peer);
-    check_working_day(&workplace);
+    // The everyday commands differ little between projects, so a sample only tries them in V8's.
+    if support::runs_whole_tables() || project.suites.contains(&"mjsunit") {
+        check_working_day(&workplace);
+    }
 }
 
 fn check_working_day(workplace: &Workplace<'_>) {

@@ -445,6 +445,8 @@ pub fn add_words<'a>(command: &'a mut Command, words: &[&str]) -> &'a mut Comman
     command
 }
 
+pub use flotilla_messages::for_tests::{runs_whole_tables, sample};
+
 /// Whether large matrices of cases run whole, as in `.ci/full long`. By default, a representative
 /// part runs.
 pub fn runs_whole_matrices() -> bool {

@@ -7,6 +7,7 @@ use std::num::NonZeroUsize;
 use std::ops::Range;
 
 use fastrand::Rng;
+use flotilla_messages::for_tests::sample;
 use flotilla_messages::{PeerRole, PeerRoleChange, history_key};
 use flotilla_pool::pool::LocalPool;
 
@@ -526,7 +527,7 @@ fn check_broken_machines(seed: u64) {
 
 #[test]
 fn healthy_machines_give_the_verdicts_of_a_local_run_and_lose_no_failure() {
-    (0..25).for_each(check_healthy_machines);
+    sample(0..25).for_each(check_healthy_machines);
 }
 
 #[test]
@@ -537,7 +538,7 @@ fn busy_machines_give_the_verdicts_of_a_local_run() {
 
 #[test]
 fn a_broken_machine_causes_no_false_failure() {
-    (0..25).for_each(check_broken_machines);
+    sample(0..25).for_each(check_broken_machines);
 }
 
 /// Simulates the worst case for unchecked failures: healthy tests fail on all peers with the same cause
@@ -568,7 +569,7 @@ fn check_shared_defect(seed: u64) {
 
 #[test]
 fn a_defect_shared_by_all_peers_only_affects_unchecked_verdicts() {
-    (0..25).for_each(check_shared_defect);
+    sample(0..25).for_each(check_shared_defect);
 }
 
 #[test]

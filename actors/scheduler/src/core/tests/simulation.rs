@@ -646,7 +646,15 @@ fn limit() -> impl Strategy<Value = FailureLimit> {
     })
 }
 
+/// Returns the usual configuration, with fewer cases if only a sample is wanted.
+fn config() -> ProptestConfig {
+    let cases = flotilla_messages::for_tests::sample(0..ProptestConfig::default().cases);
+    ProptestConfig::with_cases(cases.count() as u32)
+}
+
 proptest! {
+    #![proptest_config(config())]
+
     #[test]
     fn every_test_gets_exactly_one_result_while_one_executor_stays(
         steps in steps(), confirm in confirm(), reruns in reruns(), alone in any::<bool>(),
