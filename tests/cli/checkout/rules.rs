@@ -1,5 +1,5 @@
-//! Rules that changed after V8 13.8. Each applies if and only if the tree's upstream runner
-//! contains the corresponding code.
+//! Rules that changed after V8 13.8. Unless the query supplies its outcome, each applies if and only
+//! if the tree's upstream runner contains the corresponding code.
 //!
 //! These runs have no working Python, so the code snippets are never executed and need not be
 //! complete.
@@ -99,33 +99,23 @@ fn status_files_get_the_variables_that_the_runner_has() {
 }
 
 #[test]
-fn flags_switch_the_check_for_contradictions_off_as_the_runner_says() {
-    let ignore = "--flag-processing-mode=ignore-contradictions";
-    for (flags, file, code) in [
+fn without_the_query_flags_contradict_each_other_as_in_v8_16() {
+    let tree = tree();
+    for (flags, expected) in [
+        ("--a --no-a", "FAIL"),
+        ("--a=1 --no-a=1", "PASS"),
+        ("--a --no-a --fuzzing", "PASS"),
         (
-            "--a --no-a --fuzzing",
-            TESTCASE,
-            "if '--fuzzing' in flags: pass",
+            "--flag-processing-mode=ignore-contradictions --a --no-a",
+            "PASS",
         ),
-        (
-            &format!("{ignore} --a --no-a"),
-            TESTCASE,
-            &format!("'{ignore}'"),
-        ),
-        (
-            "--no-abort-on-contradictory-flags --a --no-a",
-            TESTCASE,
-            "'--no-abort-on-contradictory-flags'",
-        ),
-        (
-            "--a --allow-overwriting-for-next-flag --no-a",
-            TESTCASE,
-            "'--allow-overwriting-for-next-flag'",
-        ),
+        ("--no-abort-on-contradictory-flags --a --no-a", "FAIL"),
+        ("--a --allow-overwriting-for-next-flag --no-a", "FAIL"),
     ] {
-        let tree = tree();
         tree.test("plain", &format!("# // Flags: {flags}"));
-        decides(&tree, "mjsunit/plain", (file, code), [1, 0]);
+        let test = listed_as_text(&tree, &["mjsunit/plain"]);
+        assert_eq!(test["expected"][0], expected, "{flags}");
+        assert!(test["doubt"].is_string(), "{flags}");
     }
 }
 
@@ -133,26 +123,24 @@ fn flags_switch_the_check_for_contradictions_off_as_the_runner_says() {
 #[ignore = "needs python3"]
 fn a_rule_whose_code_is_not_found_is_assumed_to_be_the_new_one_and_doubted() {
     let tree = tree();
-    tree.test("plain", "// Flags: --a=1 --no-a=1");
-    let plain = || {
+    let doubt = || {
         let test = listed(&tree, &["mjsunit/plain"]);
-        (
-            test["expected"][0].clone(),
-            test["doubt"].as_str().unwrap_or_default().to_owned(),
-        )
+        test["doubt"].as_str().unwrap_or_default().to_owned()
     };
-    assert_eq!(plain(), (json!("FAIL"), String::new()));
-    replace(&tree, TESTCASE, "def negate_flag", "def renamed");
-    let doubt = format!(
-        "{VARIANTS}: cannot find the code `'=' in flag`; assuming its rule, as in V8 16.0."
+    // The tree has no code for contradictory flags, which only the query needs.
+    assert_eq!(doubt(), "");
+    replace(&tree, TESTCASE, "self._get_files_params()", "self.files()");
+    assert_eq!(
+        doubt(),
+        format!(
+            "{TESTCASE}: cannot find the code `relative_to(cwd)`; assuming its rule, as in V8 16.0."
+        )
     );
-    assert_eq!(plain(), (json!("PASS"), doubt));
-    add_code(&tree, VARIANTS, "if '=' in flag: pass");
-    assert_eq!(plain(), (json!("PASS"), String::new()));
+    add_code(&tree, TESTCASE, "Path(f).relative_to(cwd)");
+    assert_eq!(doubt(), "");
     fs::remove_dir_all(tree.path("tools")).unwrap();
     assert!(
-        plain()
-            .1
+        doubt()
             .starts_with("there is no tools/testrunner; using the variants and flags of V8 13.8")
     );
 }
@@ -260,30 +248,19 @@ fn filecheck_has_stderr_and_the_exit_code() {
 }
 
 #[test]
-fn suites_pass_what_their_configuration_names() {
+fn without_the_query_suites_pass_what_they_do_in_v8_16() {
     let tree = tree();
     tree.file("test/test262/test262.status", "[]");
     tree.file(
         "test/test262/data/test/a.js",
         "/*---\nflags: [CanBlockIsFalse]\n---*/",
     );
-    let blocks = || {
-        !listed_as_text(&tree, &["test262"])["argv"]
-            .to_string()
-            .contains("--no-can-block")
-    };
-    assert!(blocks());
-    add_code(&tree, "test/test262/testcfg.py", "['--no-can-block']");
-    assert!(!blocks());
+    let argv = listed_as_text(&tree, &["test262"])["argv"].to_string();
+    assert!(argv.contains("--no-can-block"), "{argv}");
 
     fs::copy(tree.path("out/d8"), tree.path("out/v8_unittests")).unwrap();
     tree.file("out/v8_unittests", "#!/bin/sh\nprintf 'A.\\n  B\\n'");
     tree.file("test/unittests/unittests.status", "[]");
-    add_code(
-        &tree,
-        "test/unittests/testcfg.py",
-        "base64.b64encode(str(self.random_seed).encode())",
-    );
     let args = ["--list-format=json", "--random-seed=42", "unittests"];
     let without_python = run_with(&tree, "PATH", &path_tree(&tree, "exit 127"), &args);
     assert_eq!(first(&without_python)["env"]["FUZZTEST_PRNG_SEED"], "NDI=");

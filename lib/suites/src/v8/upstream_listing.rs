@@ -227,11 +227,11 @@ pub fn unknown_code(tree: &V8Tree, suite: &str, config_file: &Path) -> Option<Pa
         return Some(tree.run.relative(config_file).into());
     }
     let files = CORE_MODULES.map(|name| format!("tools/testrunner/{name}.py"));
-    if !known.has("testrunner", root, &files) {
+    // The rules for a newer tree's commands are only right for the newest version that we know.
+    if tree.detected.newer || !known.has("testrunner", root, &files) {
         return Some("tools/testrunner".into());
     }
-    // The variants of a newer tree are computed by Python, so they need no check.
-    if !tree.detected.newer && !known.has(VARIANTS_FILE, root, &[VARIANTS_FILE]) {
+    if !known.has(VARIANTS_FILE, root, &[VARIANTS_FILE]) {
         return Some(VARIANTS_FILE.into());
     }
     None

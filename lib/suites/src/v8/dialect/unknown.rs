@@ -1,15 +1,19 @@
 //! The rules of trees after V8 13.8.
 //!
-//! V8 has a new version every few weeks, so each rule that has changed since 13.8 is
-//! detected by searching the upstream runner for a code snippet. If the runner contains neither the
-//! new code nor the old, the new rule is assumed and results are flagged as possibly wrong.
+//! V8 has a new version every few weeks, so a rule that has changed since 13.8 is detected by
+//! searching the upstream runner for a code snippet. If the runner contains neither the new code nor
+//! the old, the new rule is assumed and results are flagged as possibly wrong.
+//!
+//! Rules whose outcome the upstream query supplies, such as a test's flags and whether they
+//! contradict each other, are not detected. They only apply if the query fails, and results are then
+//! doubtful anyway.
 
 use std::collections::BTreeMap;
 
 use flotilla_os::ReadRoot;
 
 use super::v9_3::{EXPERIMENTAL, NEWEST_NUMBERED_DIALECT};
-use super::{FileCheckExit, V8Dialect, V8Version};
+use super::{FileCheckExit, FlagContradictionRules, V8Dialect, V8Version};
 use crate::syntax::python::token::bare_tokens;
 
 /// The newest version whose runner these rules were checked against.
@@ -17,7 +21,6 @@ const NEWEST_VERIFIED: V8Version = V8Version::new(16, 0);
 
 const BASE_RUNNER: &str = "tools/testrunner/base_runner.py";
 const TEST_CASE: &str = "tools/testrunner/objects/testcase.py";
-const VARIANTS: &str = "tools/testrunner/local/variants.py";
 const BASE_OUTPROC: &str = "tools/testrunner/outproc/base.py";
 const MESSAGE_OUTPROC: &str = "tools/testrunner/outproc/message.py";
 const FILECHECK_OUTPROC: &str = "tools/testrunner/outproc/filecheck.py";
@@ -25,10 +28,7 @@ const FILECHECK_OUTPROC: &str = "tools/testrunner/outproc/filecheck.py";
 /// Returns the rules of V8 13.8 plus the later changes detected in the tree at `root`, and a
 /// message for each rule that had to be assumed.
 pub fn rules(root: &ReadRoot) -> (V8Dialect, Vec<String>) {
-    let mut rules = V8Dialect {
-        name: "V8 after 13.8",
-        ..NEWEST_NUMBERED_DIALECT
-    };
+    let mut rules = fallback_rules();
     let mut code = RunnerCode {
         root,
         texts: BTreeMap::new(),
@@ -46,6 +46,26 @@ pub fn rules(root: &ReadRoot) -> (V8Dialect, Vec<String>) {
         return (rules, vec![warning]);
     }
     (rules, code.warnings)
+}
+
+/// Returns the rules of V8 13.8, with the values of [`NEWEST_VERIFIED`] for those that only apply if
+/// the query fails.
+fn fallback_rules() -> V8Dialect {
+    let mut rules = V8Dialect {
+        name: "V8 after 13.8",
+        seeds_fuzz_tests: true,
+        contradictions: FlagContradictionRules {
+            values_lack_negation: true,
+            fuzzing_covers_all: true,
+            honors_no_abort_flag: false,
+            processing_mode_switch: true,
+            overwriting_switch: false,
+            ..NEWEST_NUMBERED_DIALECT.contradictions
+        },
+        ..NEWEST_NUMBERED_DIALECT
+    };
+    rules.test262.no_can_block = true;
+    rules
 }
 
 /// A tree's Python files, which are searched for rules.
@@ -86,26 +106,6 @@ impl RunnerCode<'_> {
             "relative_to(cwd)",
             "self._get_files_params() + self.get_flags()",
         );
-        let contradictions = &mut rules.contradictions;
-        // In newer versions, `negate_flag` has moved from `testcase.py` to `variants.py`.
-        contradictions.values_lack_negation = !self
-            .has(TEST_CASE, "def negate_flag(normalized_flag)")
-            && self.is_new_or_warn(
-                VARIANTS,
-                "'=' in flag",
-                "def negate_flag(flag): if flag.startswith(",
-            );
-        contradictions.fuzzing_covers_all = self.is_new_or_warn(
-            TEST_CASE,
-            "'--fuzzing' in flags",
-            "remove_flags_after(flags, '--fuzzing')",
-        );
-        contradictions.honors_no_abort_flag =
-            self.has(TEST_CASE, "'--no-abort-on-contradictory-flags'");
-        contradictions.processing_mode_switch =
-            self.has(TEST_CASE, "'--flag-processing-mode=ignore-contradictions'");
-        contradictions.overwriting_switch =
-            self.has(TEST_CASE, "'--allow-overwriting-for-next-flag'");
     }
 
     fn detect_judge_rules(&mut self, rules: &mut V8Dialect) {
@@ -157,11 +157,6 @@ impl RunnerCode<'_> {
                 FileCheckExit::Zero
             };
         }
-        rules.test262.no_can_block = self.has("test/test262/testcfg.py", "'--no-can-block'");
-        rules.seeds_fuzz_tests = self.has(
-            "test/unittests/testcfg.py",
-            "b64encode(str(self.random_seed).encode())",
-        );
     }
 
     /// Whether the new form of a rule applies, given a snippet of its new code and one of its old

@@ -6,14 +6,6 @@ from testrunner import base_runner
 from testrunner.local import variants
 
 
-def negate_flag(normalized_flag):
-  return '--no' + normalized_flag[2:]
-
-
-def checked(flags, remove_flags_after):
-  return remove_flags_after(flags, '--fuzzing')
-
-
 class TestCase:
   suite = types.SimpleNamespace(name='mjsunit')
   is_slow = is_heavy = False
