@@ -1,6 +1,7 @@
 //! A suite's `service`: a server that runs for the duration of the run.
 
 use std::fs;
+use std::net::TcpListener;
 
 use support::machine::Machine;
 use support::runs::text;
@@ -149,19 +150,56 @@ fn a_worker_has_a_service_of_its_own() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs /usr/bin/python3"]
 fn a_service_can_clean_up_but_cannot_keep_the_run_from_ending() {
-    let tree = project("", &["hi"]);
-    for (handler, cleans_up) in [
-        ("lambda *_: (os.mkdir('cleaned'), os._exit(0))", true),
-        ("signal.SIG_IGN", false),
+    // A confined service can't leave a file, so its cleanup connects to this port.
+    let cleaned = TcpListener::bind("127.0.0.1:0").unwrap();
+    cleaned.set_nonblocking(true).unwrap();
+    let own = Machine::new();
+    let worker = format!(
+        "--launch={} worker -j1 --set work.network=host --store {}",
+        support::quoted_runner(),
+        own.path("store").display()
+    );
+    let port = cleaned.local_addr().unwrap().port();
+    // The handler takes longer than the wrapper needs to exit.
+    let slow = format!(
+        "lambda *_: (time.sleep(0.1), socket.create_connection(('127.0.0.1', {port})), os._exit(0))"
+    );
+    let here = &["--no-network"][..];
+    for (start, handler, args) in [
+        ("", &*slow, here),
+        ("python3 tests/server.py $1; exit", &slow, here),
+        (
+            "python3 tests/server.py $1 >/dev/null 2>&1; exit",
+            &slow,
+            here,
+        ),
+        (
+            "python3 tests/server.py $1; exit",
+            &slow,
+            &[&worker, "--local-jobs=0"],
+        ),
+        ("", "signal.SIG_IGN", here),
+        (
+            "python3 tests/server.py $1; exit",
+            "signal.SIG_IGN",
+            &[&worker, "--local-jobs=0"],
+        ),
     ] {
+        let tree = project(start, &["hi"]);
         let server = format!(
-            "import os, signal\nsignal.signal(signal.SIGTERM, {handler})\n{SERVER}signal.pause()\n"
+            "import os, signal, time\nsignal.signal(signal.SIGTERM, {handler})\n{SERVER}signal.pause()\n"
         );
         tree.file("tests/server.py", server);
-        assert_output(&tree.subcommand(&[]), 0, &["1 passed"]);
-        assert_eq!(fs::remove_dir(tree.path("cleaned")).is_ok(), cleans_up);
-        assert!(tree.processes().is_empty());
+        let mut command = tree.command(args);
+        command
+            .env("FLOTILLA_HOME", own.path(""))
+            .env("PATH", "/usr/bin:/bin");
+        assert_output(&Ran(command.output().unwrap()), 0, &["1 passed"]);
+        until("the service has ended", || tree.processes().is_empty());
+        if handler == slow {
+            until("the service has cleaned up", || cleaned.accept().is_ok());
+        }
     }
 }

@@ -213,7 +213,8 @@ impl JobProcess {
         self.order(&JobOrder::Reclaim);
     }
 
-    /// Kills all of the job's processes and waits for them to exit, giving up after a few seconds.
+    /// Kills the job's tests, stops its services, and waits for all of its processes to exit. Gives
+    /// up after a few seconds.
     pub async fn kill_and_wait(&self) {
         self.writer.abort();
         if timeout(END_TIMEOUT, self.ended.clone().changed())

@@ -9,12 +9,13 @@ use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, ExitCode, ExitStatus};
+use std::time::{Duration, Instant};
 
 use flotilla_messages::ConfinementLevel;
 use flotilla_messages::packet::STUB_DIRECTORY;
 use flotilla_os::linux::procfs;
 use flotilla_os::machine::own_program;
-use flotilla_os::process::keep_child_status;
+use flotilla_os::process::{STOP_GRACE, keep_child_status};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{
     Pid, PidfdFlags, Signal, WaitId, WaitIdOptions, WaitOptions, getpid, kill_process, pidfd_open,
@@ -35,6 +36,9 @@ const JOB_PROCESS_ARG: &str = "inside";
 const SUPERVISOR_NAME: &std::ffi::CStr = c"flotilla-super";
 /// The name of the job process for `ps`.
 const JOB_NAME: &std::ffi::CStr = c"flotilla-job";
+
+/// How long the job process has to stop its services and exit, once the owner has closed the job.
+const EXIT_TIMEOUT: Duration = STOP_GRACE.saturating_add(Duration::from_millis(500));
 
 /// Why a job terminated before its owner closed it.
 #[derive(Debug, thiserror::Error)]
@@ -143,7 +147,8 @@ fn confine(setup: &JobSetup) -> Result<(), ConfineError> {
     Ok(())
 }
 
-/// Runs the job process until it exits, the job exceeds a limit, or the owner closes `orders`.
+/// Runs the job process until it exits, the job exceeds a limit, or [`EXIT_TIMEOUT`] has passed since
+/// the owner closed `orders`.
 fn supervise(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
     let _ = rustix::thread::set_name(SUPERVISOR_NAME);
     // Detach the job from the owner's terminal and signals.
@@ -192,7 +197,8 @@ fn start_and_watch(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
     // Without a pidfd, the exit is noticed at the next check.
     let pidfd = pidfd_open(pid, PidfdFlags::empty()).ok();
     let interval = Timespec::try_from(LimitWatch::INTERVAL).ok();
-    loop {
+    let mut closed_at: Option<Instant> = None;
+    while closed_at.is_none_or(|time| time.elapsed() < EXIT_TIMEOUT) {
         if autogroup
             .as_mut()
             .is_some_and(Autogroup::try_lower_priority)
@@ -201,10 +207,15 @@ fn start_and_watch(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
         }
         // The orders are for the job process to read. `poll` reports a closed pipe even if no
         // events are requested.
-        let mut waited = vec![PollFd::new(orders, PollFlags::empty())];
+        let open_orders = closed_at.is_none().then_some(orders);
+        let mut waited =
+            Vec::from_iter(open_orders.map(|orders| PollFd::new(orders, PollFlags::empty())));
         waited.extend(pidfd.iter().map(|pidfd| PollFd::new(pidfd, PollFlags::IN)));
-        if poll(&mut waited, interval.as_ref()).is_ok() && !waited[0].revents().is_empty() {
-            return Ok(());
+        if poll(&mut waited, interval.as_ref()).is_ok()
+            && open_orders.is_some()
+            && !waited[0].revents().is_empty()
+        {
+            closed_at = Some(Instant::now());
         }
         match child.try_wait().context("watch the job process")? {
             Some(status) if status.code() == Some(EXIT_UNFIT.into()) => {
@@ -223,6 +234,7 @@ fn start_and_watch(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
         }
         check(has_own_root.then(|| format!("/proc/{pid}/root").into()))?;
     }
+    Ok(())
 }
 
 /// Kills all descendants of this subreaper, one generation at a time, and waits for them to exit.
@@ -252,7 +264,7 @@ fn kill_descendants() {
                 .filter(|child| !matches!(waitid(WaitId::Pid(*child), peek_options), Ok(None))),
         );
         if dead.len() == before {
-            std::thread::sleep(std::time::Duration::from_millis(1));
+            std::thread::sleep(Duration::from_millis(1));
         }
     }
     for child in dead {

@@ -43,7 +43,7 @@ pub use marker::RunId;
 pub use output::LiveOutput;
 pub use serial_lock::SerialLock;
 pub use slot::{MemoryLimit, ProcessLimits, ProcessResult};
-pub use switch::{StopSwitch, StopUrgency};
+pub use switch::{STOP_GRACE, StopSwitch, StopUrgency};
 #[cfg(unix)]
 pub use system::ForkServer;
 pub use system::{

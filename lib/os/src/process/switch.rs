@@ -5,11 +5,15 @@
 
 use std::io::{self, PipeReader, PipeWriter, Read, Write};
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
 use flotilla_messages::{LeaseId, OutputViewer};
 
 use super::output::LiveOutput;
 use super::system::{PausableClock, PausedProcess};
+
+/// The time from SIGTERM to SIGKILL for [`StopUrgency::Terminate`].
+pub const STOP_GRACE: Duration = Duration::from_secs(1);
 
 /// How urgently a process should be stopped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

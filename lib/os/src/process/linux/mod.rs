@@ -18,6 +18,7 @@ pub(super) use self::hang::hung_processes;
 pub(super) use self::memory::MemoryWatch;
 pub use self::memory::can_limit_memory;
 pub use self::orphans::OrphanTracker;
+pub(super) use self::procfs::is_group_running;
 use super::marker::{MarkerMatch, RunId};
 use super::system::exit_watch::ExitWatch;
 pub(super) use crate::linux::trash::remove_tree;

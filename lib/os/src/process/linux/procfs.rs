@@ -50,6 +50,18 @@ pub(crate) fn is_in_group(pid: Pid, leader: Pid) -> bool {
     ProcStat::read(pid).field(5) == Some(leader.to_string().as_bytes())
 }
 
+/// Whether any process in the group of `leader` has yet to exit. Signal 0 cannot tell, because it
+/// also reaches zombies, such as a leader that has not been reaped.
+pub(crate) fn is_group_running(leader: Pid) -> bool {
+    // Field 3 is the state.
+    let is_running = |pid| {
+        ProcStat::read(pid)
+            .field(3)
+            .is_some_and(|state| state != b"Z")
+    };
+    processes().is_ok_and(|mut all| all.any(|pid| is_in_group(pid, leader) && is_running(pid)))
+}
+
 /// Returns all processes.
 pub(crate) fn processes() -> io::Result<impl Iterator<Item = Pid>> {
     let entries = fs::read_dir("/proc")?;

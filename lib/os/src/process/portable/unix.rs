@@ -72,6 +72,11 @@ pub(crate) fn end_all(_: &RunId) -> bool {
     true
 }
 
+/// Returns false: here, only their open pipes show that a group still has running processes.
+pub(crate) fn is_group_running(_leader: Pid) -> bool {
+    false
+}
+
 /// Returns the processes in the group of a leader, as `ps` describes them.
 pub(crate) fn hung_processes(leader: Pid) -> Vec<HungProcess> {
     let columns = [

@@ -20,16 +20,14 @@ use super::fork_server::ForkExitWatch;
 use super::pause::{self, PausableClock, SuspensionWatch};
 use super::persistent::PersistentProcess;
 use super::spawn::{PreparedCommand, SpawnMethod, reap};
-use crate::process::backend::MemoryWatch;
+use crate::process::backend::{MemoryWatch, is_group_running};
 use crate::process::output::{NonBlockingStream, OutputSource, PipeRead};
 use crate::process::slot::{BUFFER_SIZE, FILE_POLL_INTERVAL, KILL_TIMEOUT};
 use crate::process::{
     HangInspector, HungCommand, LaunchSpec, OrphanTracker, ProcessError, ProcessLauncher,
-    ProcessLimits, ProcessResult, StdioWiring, StopSwitch, StopUrgency,
+    ProcessLimits, ProcessResult, STOP_GRACE, StdioWiring, StopSwitch, StopUrgency,
 };
 
-/// The time from SIGTERM to SIGKILL when a process is stopped.
-const GRACE: Duration = Duration::from_secs(1);
 /// The number of SIGKILL.
 const SIGKILL: i32 = 9;
 
@@ -285,20 +283,15 @@ impl ProcessSlot {
             .now()
             .saturating_duration_since(begun + inspection_time);
         if ended
-            && timed_out
             && leader.server.is_none()
             && let Phase::Terminating { until } = phase
         {
             // The grace period applies to the whole group, because a wrapper may exit before the
-            // engine below it has printed everything. Once our copies of the write ends are closed,
-            // the pipes reach EOF when the group's last process exits.
+            // program below it has printed everything or cleaned up. Once our copies of the write
+            // ends are closed, the pipes reach EOF when the last process that has them exits.
             spawn_method.close_write_ends();
-            // Files give no such signal, so check whether any of the group's processes, which are
-            // now orphans, are still running.
-            let is_group_alive = || {
-                has_files
-                    && orphans.is_some_and(|(orphans, lease)| !orphans.left_by(lease).is_empty())
-            };
+            // A process whose output goes to a file gives no such signal.
+            let is_group_alive = || is_group_running(child);
             stopped |= read_until(
                 until,
                 switch,
@@ -455,9 +448,12 @@ impl Phase {
     /// Returns the signal and the next phase when the run is being stopped.
     fn on_stop(self, now: Instant, stage: StopUrgency) -> Option<(Signal, Self)> {
         match (stage, self) {
-            (StopUrgency::Terminate, Self::Running { .. }) => {
-                Some((Signal::TERM, Self::Terminating { until: now + GRACE }))
-            }
+            (StopUrgency::Terminate, Self::Running { .. }) => Some((
+                Signal::TERM,
+                Self::Terminating {
+                    until: now + STOP_GRACE,
+                },
+            )),
             (StopUrgency::Kill, Self::Running { .. } | Self::Terminating { .. }) => {
                 Some(Self::kill(now))
             }
