@@ -136,3 +136,30 @@ fn tests_that_share_any_lock_never_overlap() {
     ];
     assert_output(&run_in(&project(1, &tests), &["-j4"]), 0, &["4 passed"]);
 }
+
+#[test]
+#[ignore = "needs python3"]
+fn a_timeout_comes_from_the_test_the_run_or_the_project() {
+    let tests = [
+        ("own", "true", json!({ "TIMEOUT": 7.0 })),
+        ("plain", "true", json!({})),
+    ];
+    let tree = project(1, &tests);
+    for (configured, option, expected) in [
+        ("", "--no-history", 60.0),
+        ("TimeOut: 1500\n", "--no-history", 60.0),
+        ("TimeOut: 1500\n", "--timeout=3", 3.0),
+        ("CurlOptions: \nTimeOut: 5\n", "--no-history", 5.0),
+        ("TimeOut: 5\n", "--timeout=3", 3.0),
+    ] {
+        tree.file("build/DartConfiguration.tcl", configured);
+        let listed = run_in(&tree, &["--list-format=json", option]);
+        let tests = support::runs::lines(&listed.stdout());
+        let timeouts = Vec::from_iter(tests.iter().map(|test| test["timeout"].as_f64()));
+        assert_eq!(
+            timeouts,
+            [Some(7.0), Some(expected)],
+            "{configured} {option}"
+        );
+    }
+}

@@ -13,8 +13,8 @@ from typing import Any
 
 # These only select, order or describe tests.
 IGNORED = {"COST", "LABELS", "PROCESSORS", "MEASUREMENT", "DEF_SOURCE_LINE", "_BACKTRACE_TRIPLES", "ATTACHED_FILES", "ATTACHED_FILES_ON_FAIL"}
-# ctest's default, in seconds.
-TIMEOUT = 1500
+# The timeout in seconds that include(CTest) writes for a project that has chosen none.
+UNCHOSEN_TIMEOUT = 1500
 # GoogleTest prints this for a skipped test, and exits with 0.
 GOOGLETEST_SKIP = [r"\[  SKIPPED \]"]
 # Runs its arguments, and prints a failing exit code instead of exiting with it. A crash remains a failure.
@@ -77,8 +77,9 @@ def record(test: dict[str, Any], groups: dict[str, str]) -> dict[str, Any]:
         "command": test["command"],
         "cwd": properties.pop("WORKING_DIRECTORY"),
         "env": dict(variable.split("=", 1) for variable in properties.pop("ENVIRONMENT", [])),
-        "timeout": properties.pop("TIMEOUT", 0) or TIMEOUT,
     }
+    if timeout := properties.pop("TIMEOUT", 0):
+        fields["timeout"] = timeout
     if locks := properties.pop("RESOURCE_LOCK", []):
         fields["group"] = groups[locks[0]]
     if properties.pop("RUN_SERIAL", False):
@@ -117,11 +118,24 @@ def check_configuration(build: str, chosen: str | None) -> None:
         sys.exit(f"this build has several configurations: add -C with one of {', '.join(known)} to `list` in suite.toml")
 
 
+def project_timeout(build: str) -> float | None:
+    """Returns the timeout that the project has chosen for tests without their own, as with DART_TESTING_TIMEOUT."""
+    for name in "CTestConfiguration.ini", "DartConfiguration.tcl":
+        if (file := Path(build, name)).exists():
+            found = re.search(r"(?m)^TimeOut: *([0-9]+)", file.read_text(errors="replace"))
+            return int(found[1]) if found and int(found[1]) != UNCHOSEN_TIMEOUT else None
+    return None
+
+
 def main() -> None:
     build, *options = sys.argv[1:]
     parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
     parser.add_argument("-C", "--build-config")
-    check_configuration(build, parser.parse_known_args(options)[0].build_config)
+    parser.add_argument("--timeout", type=float)
+    known = parser.parse_known_args(options)[0]
+    check_configuration(build, known.build_config)
+    timeout = known.timeout or project_timeout(build)
+    defaults = {"default-timeout": timeout} if timeout else {}
     listing = json.loads(subprocess.check_output(["ctest", "--test-dir", build, *options, "--show-only=json-v1"]))
     if listing.get("kind") != "ctestInfo" or listing.get("version", {}).get("major") != 1:
         sys.exit(f"unknown format of ctest's listing: {listing.get('kind')} {listing.get('version')}")
@@ -138,7 +152,7 @@ def main() -> None:
             fields = record(test, groups)
         except UnrunnableError as error:
             fields = {"command": ["false"], "unrunnable": str(error)}
-        print(json.dumps({"name": name, **fields}))
+        print(json.dumps({"name": name, **defaults, **fields}))
 
 
 main()

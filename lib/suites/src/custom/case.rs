@@ -356,6 +356,7 @@ impl PreparedCustomTest {
                 ..ProcessSetup::default()
             },
             timeout: None,
+            default_timeout: None,
             expected_stdout: None,
             expected_stderr: None,
         };
@@ -534,8 +535,12 @@ impl PreparedTest for PreparedCustomTest {
             1.0
         };
         let timeout_factor = config.timeout_factor * slow_factor;
+        let default_timeout = start
+            .default_timeout
+            .filter(|_| context.run.options.timeout.is_none());
         let suite_timeout = config
             .timeout
+            .or(default_timeout)
             .map(|timeout| timeout.saturating_mul(slow_factor as u32));
         let mut case = context.into_case(
             start.program,

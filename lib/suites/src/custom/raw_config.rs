@@ -150,6 +150,8 @@ pub struct RawTestRecord {
     pub expected_stderr: Option<String>,
     /// The timeout in seconds. Not affected by timeout factors or --timeout.
     pub timeout: Option<f64>,
+    /// The timeout in seconds if neither the record, the suite nor the run sets one. Only scaled by SLOW.
+    pub default_timeout: Option<f64>,
     /// The expected outcomes and modifiers, such as FAIL, SKIP or SLOW [default: PASS].
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]

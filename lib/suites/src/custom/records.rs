@@ -71,6 +71,8 @@ pub struct StartMethod {
     pub process: ProcessSetup,
     /// A fixed timeout, or `None` to derive it from the suite's or the run's.
     pub timeout: Option<Duration>,
+    /// The timeout to use if the suite and the run set none.
+    pub default_timeout: Option<Duration>,
     /// The expected text of each stream, if a record has it.
     pub expected_stdout: Option<String>,
     pub expected_stderr: Option<String>,
@@ -173,9 +175,8 @@ impl TestRecords {
             start.process.dir = Some(path_arg(root, dir));
             start.process.fresh_dir = false;
         }
-        if let Some(seconds) = record.timeout {
-            start.timeout = Some(timeout_from_secs(seconds)?);
-        }
+        start.timeout = record.timeout.map(timeout_from_secs).transpose()?;
+        start.default_timeout = record.default_timeout.map(timeout_from_secs).transpose()?;
         Ok(())
     }
 
@@ -405,7 +406,7 @@ fn check(record: &RawTestRecord) -> Result<(), String> {
     if let Some(mode) = &record.mode {
         check_variant_name(mode)?;
     }
-    if let Some(seconds) = record.timeout {
+    for seconds in record.timeout.into_iter().chain(record.default_timeout) {
         timeout_from_secs(seconds)?;
     }
     record
