@@ -43,6 +43,8 @@ pub struct WorkPacket {
     pub root: Digest,
     /// The path of the client's root, which replaces the workspace's path in the output of tests.
     pub client_root: String,
+    /// The same directory as the client's shell spells it, if that path has symlinks.
+    pub logical_root: Option<String>,
     /// The engine that runs the tests.
     pub engine: EngineSpec,
     /// The requested execution settings. The peer restricts them with
@@ -347,6 +349,7 @@ impl WorkPacket {
             exporter: [0; 32],
             root: Digest::from_content(b""),
             client_root: String::new(),
+            logical_root: None,
             engine,
             exec: ExecSettings::default(),
             env: Vec::new(),
@@ -435,6 +438,7 @@ mod tests {
             exporter: [9; 32],
             root: Digest::from_content(b"root"),
             client_root: "/home/ada/v8".into(),
+            logical_root: None,
             engine: EngineSpec::Native(NativeEngine {
                 versions: vec![LibraryVersion {
                     library: "libc.so.6".into(),

@@ -203,7 +203,7 @@ async fn the_clients_root_leads_to_the_workspace_unless_it_would_expose_or_repla
     let cluster = three().await;
     let home = cluster.peers[0].home().path().display().to_string();
     let key = cluster.peers[0].home().key_file();
-    for (root, is_linked) in [
+    let roots = [
         ("/home/ada/v8", true),
         ("/tmp/ada/v8", true),
         ("/", false),
@@ -212,7 +212,11 @@ async fn the_clients_root_leads_to_the_workspace_unless_it_would_expose_or_repla
         (&home, false),
         ("/home/ada/../../etc/v8", false),
         ("/home/ada/../v8", false),
-    ] {
+    ];
+    let both_spellings = roots
+        .iter()
+        .flat_map(|root| [(*root, false), (*root, true)]);
+    for ((root, is_linked), is_logical) in both_spellings {
         let script = format!(
             "set -e; test {} -e '{root}/test/check.sh'; test ! -e '{}'; test -x /usr/bin/env; test -s /etc/passwd",
             if is_linked { "" } else { "!" },
@@ -222,7 +226,12 @@ async fn the_clients_root_leads_to_the_workspace_unless_it_would_expose_or_repla
         let mut client = connect(&cluster, 1).await;
         let tree = files.tree();
         let mut packet = client.packet(&files, tree.root);
-        packet.client_root = root.into();
+        if is_logical {
+            packet.client_root = "/disk/v8".into();
+            packet.logical_root = Some(root.into());
+        } else {
+            packet.client_root = root.into();
+        }
         client.turn().await;
         client.say_packet(&packet);
         client.ship(&tree).await;

@@ -127,6 +127,7 @@ pub fn peers(cluster: &Cluster, tree: &TestTree, of: &[usize]) -> PeersOptions {
         ..SelectedInputs::default()
     };
     PeersOptions {
+        logical_root: None,
         warnings: Vec::new(),
         is_verbose: false,
         identity: Arc::new(home.identity().unwrap()),

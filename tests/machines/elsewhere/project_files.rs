@@ -1,6 +1,7 @@
 //! A test that fails here because of a file in the project fails on a worker too.
 
 use std::os::unix::fs::symlink;
+use std::path::Path;
 
 use super::conditions::{Project, run};
 use support::{Fixture, assert_output};
@@ -136,4 +137,17 @@ fn a_wrapper_for_test262_gets_the_build_that_it_prefers() {
         .command("")
         .args(["--test262=test262", "--host=builtin"]));
     assert_output(&ran, 1, &["1 failed"]);
+}
+
+#[test]
+#[ignore = "needs confinement"]
+fn a_compiled_in_path_works_as_the_shell_spells_it() {
+    let project = failing_on("$(cat stored-path)/data", "");
+    project.tree.file("data", "bad");
+    let link = project.home.path("src");
+    symlink(project.tree.root(), &link).unwrap();
+    project.tree.file("stored-path", link.to_str().unwrap());
+    let with_pwd = |pwd: &Path| run(project.command("--set work.confine=full").env("PWD", pwd));
+    assert_output(&with_pwd(&link), 1, &["1 failed", "bad"]);
+    assert_output(&with_pwd(&link.join("test")), 0, &["1 passed"]);
 }

@@ -746,6 +746,15 @@ pub fn job_setup(
     }
     let elsewhere = native.map_or(&[][..], |native| &native.elsewhere);
     let write = vec![job_dirs.root.clone().into(), job_dirs.tmp.clone().into()];
+    // Build systems compile the project's absolute path into tests, so make the client's paths lead
+    // to the job's workspace.
+    let client_paths = [&packet.client_root]
+        .into_iter()
+        .chain(&packet.logical_root);
+    let workspace_aliases = Vec::from_iter(client_paths.map(|path| PathAlias {
+        link: path.into(),
+        target: job_dirs.root.clone().into(),
+    }));
     JobSetup {
         run,
         limits: Some(settings.limits.clone()),
@@ -766,12 +775,7 @@ pub fn job_setup(
         native: native.cloned().unwrap_or_else(NativeEngine::here),
         ..JobSetup::bare(ConfinementPolicy {
             write,
-            // Build systems compile the project's absolute path into tests, so make the client's path
-            // lead to the job's workspace.
-            workspace_alias: Some(PathAlias {
-                link: packet.client_root.clone().into(),
-                target: job_dirs.root.clone().into(),
-            }),
+            workspace_aliases,
             ..confinement
         })
     }

@@ -152,6 +152,7 @@ impl Peers {
             offers_all: true,
             is_optional: local_capability == LocalCapability::All,
             client_root: root.to_string_lossy().into_owned(),
+            logical_root: options.logical_root.clone(),
             env: options.env.clone(),
             conditions: options.conditions.clone(),
             exec,

@@ -61,6 +61,8 @@ pub struct PeersOptions {
     /// The directory that stores the bases for delta transfers between runs. With `None`, files are
     /// always sent in full.
     pub bases_dir: Option<PathBuf>,
+    /// See [`WorkPacket::logical_root`](flotilla_messages::packet::WorkPacket::logical_root).
+    pub logical_root: Option<String>,
     /// Environment variables for the tests on peers.
     pub env: Vec<(String, String)>,
     /// What else those tests inherit here.

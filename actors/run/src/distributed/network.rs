@@ -298,6 +298,7 @@ impl PeerSearchSetup {
             warnings.extend(distribution.unused_inputs.iter().cloned());
         }
         let warnings = warnings.iter().map(ToString::to_string).collect();
+        let request = search_context.request;
         Ok(PeersOptions {
             identity: found.identity,
             peers: found.targets,
@@ -311,12 +312,14 @@ impl PeerSearchSetup {
             inputs: lazy_inputs(search_context, distribution),
             has_several_platforms: distribution.platform_count() > 1,
             stat_cache_file: found.cache,
-            bases_dir: search_context
-                .request
+            bases_dir: request
                 .environment
                 .cache_directory
                 .as_ref()
                 .map(|dir| dir.join("bases")),
+            logical_root: (request.environment)
+                .logical_path(&request.test_target.root)
+                .and_then(|path| path.into_os_string().into_string().ok()),
             conditions: conditions::current(
                 env.iter()
                     .chain(&distribution.suite_env)
@@ -327,7 +330,7 @@ impl PeerSearchSetup {
             omission_hint: Arc::default(),
             env,
             warnings,
-            is_verbose: search_context.request.outputs.is_verbose(),
+            is_verbose: request.outputs.is_verbose(),
             timeout: machines.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).0,
             infra_wait: machines.infra_wait.unwrap_or(infra_wait).0,
             timeouts: LinkTimeouts::default(),

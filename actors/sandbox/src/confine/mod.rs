@@ -54,8 +54,9 @@ pub struct ConfinementPolicy {
     /// Directories to exclude from the installed system, even if they are under `/opt` or a similar
     /// directory.
     pub hide: Vec<OsString>,
-    /// A symlink that gives the job's workspace a second path. It is only created with full confinement.
-    pub workspace_alias: Option<PathAlias>,
+    /// Symlinks that give the job's workspace further paths. They are only created with full
+    /// confinement.
+    pub workspace_aliases: Vec<PathAlias>,
     /// The user and group ID for the tests, which only root can change. `None` keeps this process's
     /// IDs.
     pub user: Option<u32>,
@@ -72,7 +73,7 @@ impl ConfinementPolicy {
             read: Vec::new(),
             write: Vec::new(),
             hide: Vec::new(),
-            workspace_alias: None,
+            workspace_aliases: Vec::new(),
             user: None,
         }
     }

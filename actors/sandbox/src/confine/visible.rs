@@ -81,9 +81,10 @@ impl VisiblePaths {
                 .context(format_args!("find {}", path.display()))?;
             visible.paths.insert(real, PathPermission::Write);
         }
-        if let Some(alias) = &confinement.workspace_alias
-            && visible.is_vacant(alias.link.as_ref(), &hidden)
-        {
+        for alias in &confinement.workspace_aliases {
+            if !visible.is_vacant(alias.link.as_ref(), &hidden) {
+                continue;
+            }
             // Collecting the components strips any trailing slash, which would make creating the symlink fail.
             let link = Path::new(&alias.link).components().collect();
             visible.aliases.insert(link, alias.target.clone().into());

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use flotilla_messages::OperatingSystem;
+use flotilla_os::PathExt;
 
 use super::warnings::WarningLog;
 
@@ -41,6 +42,21 @@ impl CallerEnvironment {
     /// Returns the directory for the lists of tests that `--show-known` writes.
     pub fn cause_lists_dir(&self) -> Option<PathBuf> {
         Some(self.cache_directory.as_ref()?.join("causes"))
+    }
+
+    /// Returns how the shell spells the canonical `path`, if it has reached the current directory
+    /// through a symlink that also leads there. Build systems such as CMake store that spelling.
+    pub fn logical_path(&self, path: &Path) -> Option<PathBuf> {
+        let pwd = Path::new(self.variable("PWD")?);
+        // A program that changes its directory need not update `PWD`.
+        if !pwd.is_absolute() || pwd.real_path().ok() != self.here {
+            return None;
+        }
+        let logical = pwd.ancestors().find_map(|dir| {
+            let below = path.strip_prefix(dir.real_path().ok()?).ok()?;
+            Some(PathBuf::from_iter(dir.iter().chain(below)))
+        });
+        logical.filter(|logical| logical != path)
     }
 
     /// Returns the value of a variable.
@@ -129,5 +145,45 @@ pub fn expanded(path: &Path) -> Option<PathBuf> {
     match path.strip_prefix("~") {
         Ok(rest) => Some(std::env::home_dir()?.join(rest)),
         Err(_) => Some(path.into()),
+    }
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_logical_path_only_follows_a_pwd_that_is_the_current_directory() {
+        let temporary = tempfile::tempdir().unwrap();
+        let top = temporary.path().real_path().unwrap();
+        for dir in ["disk/project/test", "disk/other"] {
+            std::fs::create_dir_all(top.join(dir)).unwrap();
+        }
+        std::os::unix::fs::symlink("disk", top.join("src")).unwrap();
+        let logical = |here: &str, pwd: Option<PathBuf>| {
+            let environment = CallerEnvironment {
+                here: Some(top.join(here)),
+                variables: pwd
+                    .into_iter()
+                    .map(|pwd| ("PWD".into(), pwd.into()))
+                    .collect(),
+                ..CallerEnvironment::default()
+            };
+            environment.logical_path(&top.join("disk/project"))
+        };
+        for dir in ["project", "project/test", "other"] {
+            let pwd = top.join("src").join(dir);
+            let found = logical(&format!("disk/{dir}"), Some(pwd));
+            assert_eq!(found, Some(top.join("src/project")), "{dir}");
+        }
+        for pwd in [
+            None,
+            Some("src/project".into()),
+            Some(top.join("src/other")),
+            Some(top.join("src/gone")),
+            Some(top.join("disk/project")),
+        ] {
+            assert_eq!(logical("disk/project", pwd.clone()), None, "{pwd:?}");
+        }
     }
 }
