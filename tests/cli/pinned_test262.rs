@@ -58,6 +58,8 @@ impl PinnedProject {
         command
             .args(args)
             .current_dir(self.tree.root())
+            // The default of Git 3.0.
+            .env("GIT_DEFAULT_HASH", "sha256")
             .env("GIT_CONFIG_COUNT", "1")
             .env("GIT_CONFIG_KEY_0", format!("url.{}.insteadOf", self.url()))
             .env("GIT_CONFIG_VALUE_0", "https://github.com/tc39/test262");
@@ -94,7 +96,9 @@ impl PinnedProject {
 #[test]
 fn only_fetch_creates_the_checkout_and_the_pin_can_move_both_ways() {
     let project = PinnedProject::new(1);
-    assert_output(&project.run(""), 5, &["pass --fetch", &project.commits[1]]);
+    let missing = project.run("");
+    assert_output(&missing, 5, &["pass --fetch"]);
+    assert!(!missing.all().contains("git "), "{}", missing.all());
     assert!(!project.tree.path("test262").exists());
     for index in [1, 2, 0, 2, 1] {
         project.assert_fetches(index);
@@ -104,8 +108,15 @@ fn only_fetch_creates_the_checkout_and_the_pin_can_move_both_ways() {
 }
 
 #[test]
-fn the_advice_for_a_missing_checkout_gets_the_pinned_commit() {
+fn the_advice_for_a_checkout_outside_the_project_gets_the_pinned_commit() {
     let project = PinnedProject::new(1);
+    let outside = Fixture::empty();
+    let settings = format!(
+        "test262 = '{}'\ntest262-commit = '{}'",
+        outside.path("test262").display(),
+        project.commits[1]
+    );
+    project.tree.file("runner.toml", settings);
     let advice = project.run("").stderr();
     let command = advice
         .lines()
@@ -113,7 +124,6 @@ fn the_advice_for_a_missing_checkout_gets_the_pinned_commit() {
         .unwrap();
     assert_output(&project.command("sh", &["-c", command]), 0, &[]);
     assert_output(&project.run(""), 0, &["2 passed"]);
-    project.assert_fetches(0);
 }
 
 #[test]
@@ -200,6 +210,71 @@ fn an_interrupted_fetch_can_be_repeated() {
     project.tree.file("test262/test/a/second.js", "");
     project.assert_fetches(2);
     assert_eq!(project.git("status --porcelain"), "");
+}
+
+#[test]
+fn an_unfinished_checkout_is_stale_until_a_fetch_finishes_it() {
+    let project = PinnedProject::new(2);
+    let journal = "test262/.git/flotilla-fetch";
+    for has_head in [true, false] {
+        project.assert_fetches(2);
+        // The disk filled up in the middle of one file, and left the next one empty.
+        project.tree.file(journal, &project.commits[2]);
+        project.tree.file("test262/test/a/first.js", PASSES);
+        project.tree.file("test262/test/a/second.js", "");
+        fs::remove_file(project.tree.path("test262/test/a/third.js")).unwrap();
+        if !has_head {
+            project.git("symbolic-ref HEAD refs/heads/unborn");
+            project.git("update-ref -d refs/flotilla/fetched");
+            fs::remove_file(project.tree.path("test262/.git/index")).unwrap();
+        }
+        project
+            .tree
+            .file("known-failures.txt", "test262/a/third SLOW\n");
+        let stale = "the checkout test262 is incomplete";
+        assert_output(&project.run("a/f*"), 1, &[stale, "pass --fetch"]);
+        assert_output(&project.run("--write-expectations"), 5, &[stale]);
+        project.assert_fetches(2);
+        assert_eq!(project.git("status --porcelain"), "");
+        let replay = project.run("runs replay last~2 --write-expectations");
+        assert_output(&replay, 5, &["did not test the pinned commit"]);
+    }
+}
+
+#[test]
+fn recovery_keeps_the_files_that_the_user_has_shortened_or_edited() {
+    let project = PinnedProject::new(2);
+    project.assert_fetches(2);
+    project.pin(1);
+    project.assert_fetches(1);
+    let journal = format!("{}\n{}\n", project.commits[2], project.commits[1]);
+    project.tree.file("test262/.git/flotilla-fetch", journal);
+    project.pin(2);
+    // The move doesn't change `second`, so git can't have cut it short.
+    project
+        .tree
+        .file("test262/test/a/second.js", PASSES.trim_end());
+    project.tree.file("test262/test/a/first.js", "mine");
+    assert_output(&project.run("--fetch"), 5, &["cannot fetch test262"]);
+    assert_eq!(text(&project.tree, "test262/test/a/first.js"), "mine");
+    project.git("checkout HEAD test/a/first.js");
+    project.assert_fetches(2);
+    assert_eq!(
+        text(&project.tree, "test262/test/a/second.js"),
+        PASSES.trim_end()
+    );
+}
+
+#[test]
+fn fetch_works_in_an_empty_repository_for_sha256_and_runs_no_hooks() {
+    let project = PinnedProject::new(0);
+    project
+        .tree
+        .git(&["init", "--object-format=sha256", "test262"]);
+    project
+        .tree
+        .program("test262/.git/hooks/post-checkout", "#!/bin/sh\nexit 1");
+    project.assert_fetches(0);
 }
 
 #[test]

@@ -1,8 +1,9 @@
 //! `--fetch`: checks out the commit of test262 that the settings pin.
 //!
 //! The checkout is never forced, so git itself protects uncommitted changes. This module also protects local
-//! commits, and recovers from an interrupted checkout. For recovery, a *journal* file in `.git` contains the
-//! target commit's hash while git updates the working tree, and is empty otherwise.
+//! commits, and recovers from an interrupted checkout. For recovery, a *journal* file in `.git` contains
+//! the hashes of the target commit and of the previous one, if any, while git updates the working
+//! tree. It is empty otherwise, and is also the lock that serializes fetches.
 
 use std::collections::HashSet;
 use std::fs::{self, File};
@@ -18,15 +19,15 @@ use flotilla_report::is_protected;
 use flotilla_suites::{CommitHash, TEST262_REPOSITORY, destination, is_empty_dir, submodules};
 
 use super::GitClient;
-use super::pins::{checked_out_commit, pinned_test262};
+use super::pins::{FETCH_JOURNAL, checked_out_commit, pinned_test262};
 use crate::request::RunRequest;
 
-/// The journal's name in the `.git` directory. The file is also the lock that serializes fetches.
-const JOURNAL: &str = "flotilla-fetch";
 /// The git ref that points to the last fetched commit, so that this commit is not mistaken for a local one.
 const FETCHED_REF: &str = "refs/flotilla/fetched";
-/// Settings that keep git from starting a process which would outlive the fetch.
-const SETTINGS: [&str; 3] = [
+/// Settings that keep git from starting a process which would outlive the fetch, and from running
+/// the user's global hooks, whose failure would leave a complete checkout marked as unfinished.
+const SETTINGS: [&str; 4] = [
+    "core.hooksPath=/dev/null",
     "gc.auto=0",
     "maintenance.auto=false",
     "core.fsmonitor=false",
@@ -76,11 +77,8 @@ impl FetchError {
 /// [`FetchError`]
 pub fn fetch_test262(request: &RunRequest) -> Result<(), FetchError> {
     let (dir, commit) = pinned_test262(request).ok_or(FetchError::NoPin)?;
-    let journal = dir.join(".git").join(JOURNAL);
-    let is_done = || {
-        checked_out_commit(&dir, request).is_some_and(|current| current == commit.as_str())
-            && !journal.metadata().is_ok_and(|file| file.len() > 0)
-    };
+    let journal = dir.join(".git").join(FETCH_JOURNAL);
+    let is_done = || checked_out_commit(&dir, request).as_deref() == Some(commit.as_str());
     if is_done() {
         return Ok(());
     }
@@ -109,6 +107,7 @@ pub fn fetch_test262(request: &RunRequest) -> Result<(), FetchError> {
         dir: &dir,
         shown,
         lock,
+        object_format: commit.object_format(),
     }
     .move_to(commit)
 }
@@ -147,18 +146,29 @@ struct LockedCheckout<'a> {
     shown: PathBuf,
     /// The lock on the journal.
     lock: FileLock,
+    /// The hash function of the pinned commit, which a new repository must use.
+    object_format: &'static str,
 }
 
 impl LockedCheckout<'_> {
     fn move_to(&self, commit: &CommitHash) -> Result<(), FetchError> {
         let journal = io::read_to_string(self.lock.file())?;
-        if let Ok(interrupted) = CommitHash::try_from(journal) {
-            self.recover(&interrupted)?;
+        let mut commits = journal
+            .lines()
+            .map_while(|line| CommitHash::try_from(line.to_owned()).ok());
+        if let Some(interrupted) = commits.next() {
+            self.recover(&interrupted, commits.next())?;
         }
+        // What is left is a journal that could not be written whole, so its checkout never began.
+        self.lock.file().set_len(0)?;
         let is_new = self
             .query(&["rev-list", "-1", "--all"])
             .is_none_or(|any| any.is_empty());
         if is_new {
+            // An empty repository may have been created with another hash function.
+            if self.object_format == "sha1" && !self.git_file("index").exists() {
+                self.query(&["config", "--local", "--unset", "extensions.objectFormat"]);
+            }
             self.run(&["init", "--quiet"])?;
             // Some tests depend on their line endings, which Git for Windows converts by default.
             self.run(&["config", "core.autocrlf", "false"])?;
@@ -175,7 +185,8 @@ impl LockedCheckout<'_> {
         }
         // Check for conflicts with local changes before writing the journal. Otherwise the next fetch would
         // treat a rejected checkout as an interrupted one.
-        if self.query(&["rev-parse", "--verify", "HEAD"]).is_some() {
+        let head = self.query(&["rev-parse", "--verify", "HEAD"]);
+        if head.is_some() {
             self.query(&["update-index", "--refresh"]);
             self.run(&[
                 "read-tree",
@@ -186,8 +197,10 @@ impl LockedCheckout<'_> {
                 commit.as_str(),
             ])?;
         }
-        self.lock.file().write_all(commit.as_str().as_bytes())?;
-        self.check_out(commit)
+        let journal = [format!("{commit}\n").into_bytes(), head.unwrap_or_default()];
+        self.lock.file().write_all(&journal.concat())?;
+        self.check_out(commit)?;
+        self.finish(commit)
     }
 
     /// Downloads a commit. The fetch is only shallow in a new or shallow repository, so a full clone stays full.
@@ -221,7 +234,7 @@ impl LockedCheckout<'_> {
             .any(|commit| !downloaded.contains(commit))
     }
 
-    /// Checks out `commit`, which must already be in the journal, and then empties the journal.
+    /// Checks out `commit`, which must already be in the journal.
     fn check_out(&self, commit: &CommitHash) -> Result<(), FetchError> {
         self.run(&[
             "checkout",
@@ -229,37 +242,66 @@ impl LockedCheckout<'_> {
             "--no-overwrite-ignore",
             "--detach",
             commit.as_str(),
-        ])?;
+        ])
+    }
+
+    /// Marks the checkout of `commit` as complete.
+    fn finish(&self, commit: &CommitHash) -> Result<(), FetchError> {
         self.run(&["update-ref", FETCHED_REF, commit.as_str()])?;
         Ok(self.lock.file().set_len(0)?)
     }
 
-    /// Finishes an interrupted checkout.
+    /// Finishes an interrupted move from the `previous` commit to `commit`.
     ///
     /// Git sees the files that the interrupted checkout wrote as local changes, so they are staged first. Git
     /// then accepts the files that match `commit`, and still refuses to overwrite a file with other changes.
-    fn recover(&self, commit: &CommitHash) -> Result<(), FetchError> {
+    fn recover(&self, commit: &CommitHash, previous: Option<CommitHash>) -> Result<(), FetchError> {
         remove_if_present(&self.git_file("index.lock"))?;
         if self.has_local_commits(commit) {
             return Err(FetchError::LocalCommits(self.shown.clone()));
         }
-        let pinned = self
-            .query(&["ls-tree", "-r", "-z", "--name-only", commit.as_str()])
-            .unwrap_or_default();
-        let pinned = HashSet::<&[u8]>::from_iter(records(&pinned));
-        let changed = self
-            .query(&["ls-files", "-z", "--modified", "--others"])
-            .unwrap_or_default();
-        // Git may have been interrupted between creating a file and writing it, so remove such empty files.
-        for name in records(&changed).filter(|name| pinned.contains(name)) {
-            let file = self.dir.join(os_string(name));
-            if file.metadata().is_ok_and(|found| found.len() == 0) {
+        self.remove_partial_files(commit, previous)?;
+        self.run(&["add", "--ignore-removal", "."])?;
+        self.check_out(commit)?;
+        // After a failed write, git may still have updated the index, and then takes the file for deleted.
+        self.run(&["checkout-index", "--all", "--quiet"])?;
+        self.finish(commit)
+    }
+
+    /// Removes the files that git had only begun to write when it was killed, or when the disk filled up.
+    ///
+    /// Such a file is a prefix of its version in `commit`. A file that is the same in the `previous`
+    /// commit was not being written, so the user must have shortened it.
+    fn remove_partial_files(
+        &self,
+        commit: &CommitHash,
+        previous: Option<CommitHash>,
+    ) -> Result<(), FetchError> {
+        let tree =
+            |commit: &CommitHash| self.output(&["ls-tree", "-r", "-l", "-z", commit.as_str()]);
+        let previous = previous.as_ref().map(tree).transpose()?.unwrap_or_default();
+        let unchanged = HashSet::<&[u8]>::from_iter(records(&previous));
+        let pinned = tree(commit)?;
+        for record in records(&pinned).filter(|record| !unchanged.contains(record)) {
+            let Some(blob) = TreeBlob::parse(record) else {
+                continue;
+            };
+            let file = self.dir.join(os_string(blob.path));
+            let is_short = |found: fs::Metadata| found.is_file() && found.len() < blob.size;
+            if !file.symlink_metadata().is_ok_and(is_short) {
+                continue;
+            }
+            // A full disk leaves thousands of empty files, so don't start git for those.
+            let written = fs::read(&file)?;
+            if written.is_empty()
+                || self
+                    .output(&["cat-file", "blob", blob.id])?
+                    .starts_with(&written)
+            {
                 fs::remove_file(file)?;
             }
         }
-        self.run(&["add", "--ignore-removal", "."])?;
-        self.run(&["checkout-index", "--all", "--quiet"]).ok();
-        self.check_out(commit)
+        Ok(())
     }
 
     fn git_file(&self, name: &str) -> PathBuf {
@@ -287,6 +329,12 @@ impl LockedCheckout<'_> {
         output.status.success().then_some(output.stdout)
     }
 
+    /// Returns what git prints, for a query that must succeed.
+    fn output(&self, args: &[&str]) -> Result<Vec<u8>, FetchError> {
+        self.query(args)
+            .ok_or_else(|| FetchError::Git(args.join(" ")))
+    }
+
     fn command(&self, args: &[&str]) -> Command {
         // Specify the repository explicitly. If its `.git` is incomplete, git would otherwise search the
         // parent directories and operate on the project's own repository.
@@ -302,9 +350,31 @@ impl LockedCheckout<'_> {
         );
         let mut command = Command::new(&git.argv[0]);
         command.args(&git.argv[1..]);
+        // Git 3.0 defaults to SHA-256. Unlike `git init --object-format`, this is harmless in old versions.
+        command.env("GIT_DEFAULT_HASH", self.object_format);
         for name in git.unset_env {
             command.env_remove(name);
         }
         command
+    }
+}
+
+/// A file in the output of `git ls-tree -l`.
+struct TreeBlob<'a> {
+    id: &'a str,
+    size: u64,
+    path: &'a [u8],
+}
+
+impl<'a> TreeBlob<'a> {
+    /// Parses `MODE TYPE ID SIZE`, a tab and the path. Returns `None` for a submodule, which has no size.
+    fn parse(record: &'a [u8]) -> Option<Self> {
+        let mut parts = record.splitn(2, |byte| *byte == b'\t');
+        let mut fields = str::from_utf8(parts.next()?).ok()?.split_whitespace();
+        Some(Self {
+            id: fields.nth(2)?,
+            size: fields.next()?.parse().ok()?,
+            path: parts.next()?,
+        })
     }
 }

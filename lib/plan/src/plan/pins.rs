@@ -2,6 +2,8 @@
 //! project. Updating the known failures from an outdated checkout would delete the lines of the tests that it
 //! lacks.
 //!
+//! A checkout that `--fetch` has not finished is stale too, whichever commit its HEAD names.
+//!
 //! A submodule is pinned by the git index, and the test262 checkout by the setting `test262-commit`. Updating
 //! the known failures is also rejected when replaying a run that tested another commit. An empty submodule
 //! does not fail a run that selects tests by part of their name, or by a glob across suites.
@@ -21,6 +23,12 @@ use flotilla_suites::{
 
 use super::GitClient;
 use crate::request::RunRequest;
+
+/// The name of the file in a checkout's `.git` directory that is not empty while `--fetch` changes
+/// the working tree.
+pub(super) const FETCH_JOURNAL: &str = "flotilla-fetch";
+/// What a run records for a checkout that `--fetch` has not finished. Git uses it for "no commit".
+const NULL_COMMIT: &str = "0000000000000000000000000000000000000000";
 
 /// Maps the path of each pinned checkout, relative to the project's repository, to the commit that a run tests.
 pub type TestedCommits = BTreeMap<String, String>;
@@ -44,6 +52,13 @@ pub enum StaleCheckout {
         /// Whether the checked-out commit is newer than the pinned one. Otherwise it may lack pinned tests.
         is_ahead: bool,
     },
+    /// `--fetch` was interrupted, has failed or is still running, so files may be missing, cut short
+    /// or from another commit.
+    #[error("the checkout {name} is incomplete, because a fetch has not finished; pass --fetch")]
+    Unfinished {
+        /// The checkout's path in the repository.
+        name: String,
+    },
     /// A recorded run tested another commit.
     #[error("the run did not test the pinned commit of the {kind} {name}; run the tests again")]
     Recorded {
@@ -58,11 +73,12 @@ impl StaleCheckout {
     /// Returns the omission for the pinned tests that this checkout may lack. Returns `None` for a recorded
     /// run, and for a checkout that is newer than its pinned commit.
     pub(super) fn omission(&self) -> Option<RunOmission> {
-        let Self::CheckedOut {
+        let (Self::Unfinished { name }
+        | Self::CheckedOut {
             name,
             is_ahead: false,
             ..
-        } = self
+        }) = self
         else {
             return None;
         };
@@ -133,8 +149,10 @@ pub fn stale_checkouts(tested: &TestedCommits, request: &RunRequest) -> Vec<Stal
         } else {
             "checkout"
         };
-        if let Some(current) = checked_out_commit(&dir, request).filter(|commit| *commit != pinned)
-        {
+        let current = checked_out_commit(&dir, request);
+        if current.as_deref() == Some(NULL_COMMIT) {
+            stale.push(StaleCheckout::Unfinished { name });
+        } else if let Some(current) = current.filter(|commit| *commit != pinned) {
             let (update, repin) = match &submodule {
                 Some(submodule) => (
                     format!("run `{}`", submodule.command(UPDATE_SUBMODULE, here)),
@@ -160,11 +178,16 @@ pub fn stale_checkouts(tested: &TestedCommits, request: &RunRequest) -> Vec<Stal
     stale
 }
 
-/// Returns the HEAD commit of `dir`, or `None` if `dir` is not the root of a repository.
+/// Returns the commit whose files are in `dir`: its HEAD, or [`NULL_COMMIT`] if a fetch is unfinished.
+/// Returns `None` if `dir` is not the root of a repository.
 pub(super) fn checked_out_commit(dir: &Path, request: &RunRequest) -> Option<String> {
     // An empty submodule, or a plain copy, would give the commit of the enclosing repository.
     if !is_repository(dir) {
         return None;
+    }
+    let journal = dir.join(".git").join(FETCH_JOURNAL);
+    if journal.metadata().is_ok_and(|file| file.len() > 0) {
+        return Some(NULL_COMMIT.into());
     }
     GitClient::new(request).head_commit(dir)
 }

@@ -20,6 +20,11 @@ impl CommitHash {
     pub fn as_str(&self) -> &str {
         &self.0
     }
+
+    /// Returns git's name for the hash function.
+    pub fn object_format(&self) -> &'static str {
+        if self.0.len() == 40 { "sha1" } else { "sha256" }
+    }
 }
 
 impl TryFrom<String> for CommitHash {

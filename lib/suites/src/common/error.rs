@@ -282,16 +282,19 @@ pub enum OpenError {
     #[error("there is no checkout of WPT in {dir}, which lacks resources/testharness.js\nhelp: fetch it with:\n  {}", .1, dir = .0.display())]
     NoWpt(PathBuf, String),
     /// The directory is not a test262 checkout.
-    #[error("there is no checkout of test262 in {}{}\nhelp: {}fetch it with:\n  {command}", .dir.display(), if *.is_submodule { ", which is a submodule" } else { "" }, if *.can_fetch { "pass --fetch, or " } else { "" })]
+    #[error(
+        "there is no checkout of test262 in {}{}\nhelp: {}",
+        .dir.display(),
+        if *.is_submodule { ", which is a submodule" } else { "" },
+        .command.as_ref().map_or("pass --fetch".into(), |command| format!("fetch it with:\n  {command}"))
+    )]
     NoTest262 {
         /// The directory, relative to the root.
         dir: PathBuf,
         /// Whether the directory is listed in `.gitmodules`.
         is_submodule: bool,
-        /// Whether `--fetch` would create the checkout.
-        can_fetch: bool,
-        /// The shell command that fetches the checkout, to be run in the root.
-        command: String,
+        /// The shell command that fetches the checkout, to be run in the root, unless `--fetch` can.
+        command: Option<String>,
     },
     /// A plain list has conflict markers, or lines that contradict each other.
     #[error("{0}")]

@@ -129,8 +129,9 @@ pub fn fetch_command(root: &Path, dir: &Path, url: &str, commit: Option<&CommitH
         None => format!("git clone -c core.autocrlf=false --depth 1 {url} {dir}"),
         // `git clone` can only fetch a specific commit since git 2.49, so use `init` and `fetch`.
         Some(commit) => format!(
-            "git init -q {dir} && git -C {dir} fetch --depth 1 {url} {commit} && \
-             git -C {dir} -c core.autocrlf=false checkout -q FETCH_HEAD"
+            "git init -q --object-format={} {dir} && git -C {dir} config core.autocrlf false && \
+             git -C {dir} fetch --depth 1 {url} {commit} && git -C {dir} checkout -q FETCH_HEAD",
+            commit.object_format()
         ),
     }
 }

@@ -98,27 +98,20 @@ impl Test262Loader {
     pub fn why_unfetched(&self) -> Option<String> {
         let dir = self.run.relative(&self.checkout);
         submodules::is_empty_dir(&self.checkout).then(|| {
-            let command = fetch_command(self.run.root(), dir, self.pinned_commit());
-            let option = if self.can_fetch() {
-                "pass --fetch, or "
-            } else {
-                ""
+            let advice = match self.manual_fetch_command() {
+                Some(command) => format!("run `{command}`"),
+                None => "pass --fetch".into(),
             };
-            format!(
-                "test262 is not checked out in {}; {option}run `{command}`",
-                dir.display()
-            )
+            format!("test262 is not checked out in {}; {advice}", dir.display())
         })
     }
 
-    fn pinned_commit(&self) -> Option<&CommitHash> {
-        self.run.options.suites.test262_commit.as_ref()
-    }
-
-    /// Whether `--fetch` would create the missing checkout.
-    fn can_fetch(&self) -> bool {
+    /// Returns the command that creates the missing checkout, or `None` if `--fetch` can do that.
+    fn manual_fetch_command(&self) -> Option<String> {
         let root = self.run.root();
-        self.pinned_commit().is_some() && self.checkout.starts_with(root) && !self.is_submodule()
+        let commit = self.run.options.suites.test262_commit.as_ref();
+        let can_fetch = commit.is_some() && self.checkout.starts_with(root) && !self.is_submodule();
+        (!can_fetch).then(|| fetch_command(root, self.run.relative(&self.checkout), commit))
     }
 
     fn is_submodule(&self) -> bool {
@@ -138,8 +131,7 @@ impl Test262Loader {
         Err(OpenError::NoTest262 {
             dir: dir.to_owned(),
             is_submodule: self.is_submodule(),
-            can_fetch: self.can_fetch(),
-            command: fetch_command(self.run.root(), dir, self.pinned_commit()),
+            command: self.manual_fetch_command(),
         })
     }
 
