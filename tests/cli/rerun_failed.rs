@@ -167,9 +167,31 @@ fn after_an_edit_of_the_settings() {
         (FLAG, "fix a; R", "a", 0, ""),
         (FLAG, "fix a; R >&2; R", "a", 0, "No tests to rerun"),
         (FLAG, "R s", "", 2, "runner --rerun-failed"),
+        (FLAG, "R -j2 --no-network", "a", 1, "1 failed"),
+        ("fail a; red -j2; echo \"extra-flags = ['--x']\" >> runner.toml", "R", "a", 1, "1 failed"),
         ("green; cp runner.toml old; echo \"extra-flags = ['--x']\" >> runner.toml; fail a; red; cp old runner.toml", "R", "a", 1, ""),
         ("cp runner.toml old; echo \"variants = 'jit'\" >> runner.toml; fail a; red; cp old runner.toml", "R", "a", 1, "1 failed"),
     ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn the_failures_of_another_engine_are_not_taken_over() {
+    // Test `a` only fails on the engine in `old`, which was the last to run.
+    const RED_ON_OLD: &str = r#"for dir in old new; do mkdir $dir; printf '#!/bin/sh\nENGINE=%s exec sh "$@"' $dir > $dir/js; chmod +x $dir/js; done
+        sed -i 's/sh {file}/{shell} {file}/' test/s/suite.toml; echo "shell = 'js'" >> runner.toml; fail a '[ $ENGINE = old ]'
+        (PATH=$PWD/new:$PATH; green); (PATH=$PWD/old:$PATH; red)"#;
+    const ADVICE: &str = "runner --shell old/js --rerun-failed";
+    check(project, &[
+        (RED_ON_OLD, "PATH=$PWD/new:$PATH; R", "", 1, ADVICE),
+        (RED_ON_OLD, "sed -i \"s|'js'|'new/js'|\" runner.toml; R", "", 1, ADVICE),
+        (RED_ON_OLD, "PATH=$PWD/new:$PATH; R --shell old/js", "a", 1, "1 failed"),
+        (RED_ON_OLD, "PATH=$PWD/new:$PATH; fix a; R --shell old/js >&2; R", "a", 0, "No tests to rerun"),
+    ]);
+    check(v8, &[(
+        "green --outdir out/debug; fail_with a release/d8; red; sed -i s/release/debug/ runner.toml",
+        "R", "", 1, "runner --outdir out/release --rerun-failed",
+    )]);
 }
 
 #[test]

@@ -157,24 +157,20 @@ impl Database {
     }
 
     /// Opens the file for reading. Neither the file nor its directory has to be writable, so an older
-    /// format is migrated in memory. Returns `None` if the file does not exist or has no tables yet.
-    pub fn open_for_reading(path: &Path) -> Result<Option<Self>, DatabaseError> {
+    /// format is migrated in memory. Returns `None` if the file does not exist, has no tables yet, or
+    /// has a format before `oldest`.
+    pub fn open_for_reading(path: &Path, oldest: i32) -> Result<Option<Self>, DatabaseError> {
         let Some(mut database) = Self::open_existing(path)? else {
             return Ok(None);
         };
+        if database.with_connection(Header::snapshot)?.version < oldest {
+            return Ok(None);
+        }
         if database.is_outdated()? {
             database.connection = database.with_connection(copy_to_memory)?;
             database.migrate()?;
         }
         Ok(Some(database))
-    }
-
-    /// Opens the file for reading, unless it is missing or has an older format.
-    pub fn open_if_current(path: &Path) -> Result<Option<Self>, DatabaseError> {
-        match Self::open_existing(path)? {
-            Some(database) if !database.is_outdated()? => Ok(Some(database)),
-            _ => Ok(None),
-        }
     }
 
     /// Opens a history of this or an older format.

@@ -152,11 +152,18 @@ impl HistoryDb {
         }
         let sql = "INSERT INTO configurations (name) VALUES (?1) ON CONFLICT DO UPDATE SET name = name RETURNING id";
         self.database.write(|transaction| {
-            if let Some(OrdinaryRun { id, command, dir }) = &self.run {
+            if let Some(run) = &self.run {
                 transaction.execute("DELETE FROM last_run", [])?;
                 transaction.execute(
-                    "INSERT INTO last_run VALUES (?1, ?2, ?3)",
-                    params![id, command, dir],
+                    "INSERT INTO last_run VALUES (?1, ?2, ?3, ?4, ?5, ?6)",
+                    params![
+                        run.id,
+                        run.command,
+                        run.dir,
+                        run.request,
+                        run.engine,
+                        run.engine_command
+                    ],
                 )?;
             }
             for (name, group) in groups {

@@ -63,7 +63,7 @@ impl HistoryReader {
     /// # Errors
     /// [`DatabaseError`] if the file cannot be used.
     pub fn open(path: &Path) -> Result<Option<Self>, DatabaseError> {
-        Ok(Database::open_for_reading(path)?.map(Self))
+        Ok(Database::open_for_reading(path, 1)?.map(Self))
     }
 
     /// Returns the names of the configurations, sorted.
@@ -198,13 +198,20 @@ impl LastRun {
     /// # Errors
     /// [`DatabaseError`] if the file cannot be read.
     pub fn read(path: &Path) -> Result<Option<Self>, DatabaseError> {
-        // Older formats don't record the last run, so skip the slow in-memory migration.
-        let Some(database) = Database::open_if_current(path)? else {
+        // Formats before 3 don't record the last run, so skip their slow in-memory migration.
+        let Some(database) = Database::open_for_reading(path, 3)? else {
             return Ok(None);
         };
         database.with_connection(|connection| {
-            let run = connection.query_row("SELECT id, command, dir FROM last_run", [], |row| {
-                Ok(OrdinaryRun { id: row.get(0)?, command: row.get(1)?, dir: row.get(2)? })
+            let run = connection.query_row("SELECT * FROM last_run", [], |row| {
+                Ok(OrdinaryRun {
+                    id: row.get("id")?,
+                    command: row.get("command")?,
+                    dir: row.get("dir")?,
+                    request: row.get("request")?,
+                    engine: row.get("engine")?,
+                    engine_command: row.get("engine_command")?,
+                })
             });
             let Some(run) = run.optional()? else {
                 return Ok(None);

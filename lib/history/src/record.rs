@@ -44,6 +44,13 @@ pub struct OrdinaryRun {
     pub command: String,
     /// The working directory for `command`.
     pub dir: String,
+    /// What `command` asks for, apart from the engine and the options that only affect speed or
+    /// machines. Only meant for comparison.
+    pub request: String,
+    /// The engine and the build that the run tested. Only meant for comparison.
+    pub engine: String,
+    /// Like `command`, with options that select `engine` whatever the settings and `PATH` say.
+    pub engine_command: String,
 }
 
 impl NewVerdict {

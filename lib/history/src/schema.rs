@@ -12,6 +12,7 @@ pub(super) const VERSION: i32 = 1 + MIGRATIONS.len() as i32;
 pub(super) const MIGRATIONS: &[&str] = &[
     include_str!("migrations/1-to-2.sql"),
     include_str!("migrations/2-to-3.sql"),
+    include_str!("migrations/3-to-4.sql"),
 ];
 
 /// The statements that create the tables.
@@ -57,7 +58,10 @@ pub(super) const CREATE_TABLES: &str = "
         CREATE TABLE last_run (            -- at most one row: the last run without --rerun-failed
             id INTEGER NOT NULL,           -- its start, in nanoseconds since 1970
             command TEXT NOT NULL,         -- how to rerun its failures; only ever printed
-            dir TEXT NOT NULL              -- where that command works
+            dir TEXT NOT NULL,             -- where that command works
+            request TEXT NOT NULL DEFAULT '',        -- what it asks for, apart from engine and machines; only compared
+            engine TEXT NOT NULL DEFAULT '',         -- what it tests; only compared
+            engine_command TEXT NOT NULL DEFAULT ''  -- the command with options that name that engine
         ) STRICT;
         CREATE TABLE upkeep (              -- a row for each of the last days with runs
             pruned INTEGER NOT NULL        -- as results.last_run

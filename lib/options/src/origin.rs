@@ -127,6 +127,12 @@ impl Origins {
         typed.cloned().unwrap_or_default()
     }
 
+    /// Returns these origins with other options on the command line.
+    pub fn with_typed(mut self, typed: NonDefaultOptions) -> Self {
+        self.0.insert(Origin::CommandLine, typed);
+        self
+    }
+
     /// Whether this source sets an option that selects the build to test.
     pub fn chooses_build(&self, origin: Origin) -> bool {
         let mut options = self.0.get(&origin).into_iter().flat_map(|values| &values.0);

@@ -10,13 +10,16 @@ use flotilla_history::{
     UnrunTest, VerdictRecorder,
 };
 use flotilla_messages::{RunEnd, TestCaseProvider};
+use flotilla_options::NonDefaultOptions;
 use flotilla_os::PathExt;
 use flotilla_os::files::BUILD_HISTORY_DIR;
 use flotilla_report::record::{RecordStore, RunInfo};
-use flotilla_suites::{BuildMatrix, RepeatSettings, TreeDescription};
+use flotilla_suites::{
+    BuildMatrix, BuildOptions, RepeatSettings, ShellChoice, SuiteOptions, TreeDescription,
+};
 
 use crate::history_cache;
-use crate::request::{RerunSelection, RunRequest, SelectionSnapshot};
+use crate::request::{BUILTIN, RerunSelection, RunRequest, SelectionSnapshot};
 
 /// How long a finished run waits for its results to be written. Writing is nearly instant on an
 /// idle machine and takes seconds during a build, so this timeout only guards against a hung file
@@ -59,7 +62,7 @@ impl RunHistory {
         let cache_to_clean = cache.clone().filter(|_| is_new_in_cache);
         let run = rerun
             .is_none_or(|rerun| rerun.last_run.is_taken_over)
-            .then(|| ordinary_run(request));
+            .then(|| ordinary_run(&descriptions, request));
         let mut builds = build_histories(&descriptions, request);
         if let Some(ids) = build_matrix.few_ids(MAX_LOOKUPS) {
             builds.iter_mut().for_each(|build| build.select(&ids));
@@ -139,14 +142,49 @@ impl RunHistory {
     }
 }
 
-/// Returns the history's entry for a run that starts now: its id, its rerun command and its working directory.
-pub(crate) fn ordinary_run(request: &RunRequest) -> OrdinaryRun {
+/// Returns the history's entry for a run of these builds that starts now.
+pub(crate) fn ordinary_run(descriptions: &[TreeDescription], request: &RunRequest) -> OrdinaryRun {
     let dir = request.environment.here.clone().unwrap_or_default();
+    let secrets = request.secrets();
+    let options = engine_options(descriptions, request);
+    let binaries = descriptions
+        .iter()
+        .flat_map(|tree| tree.build.binary_names.values().cloned());
+    let engine = Vec::from_iter(options.labels().into_iter().chain(binaries));
     OrdinaryRun {
         id: flotilla_os::unix_nanos(),
-        command: request.secrets().redact(&request.rerun_command().command),
+        command: secrets.redact(&request.rerun_command().command),
         dir: dir.display().to_string(),
+        request: secrets.redact(&request.rerun_identity()),
+        engine: secrets.redact(&engine.join(" ")),
+        engine_command: secrets.redact(&request.rerun_command_with(options)),
     }
+}
+
+/// Returns the options that select these builds and their engine.
+fn engine_options(descriptions: &[TreeDescription], request: &RunRequest) -> NonDefaultOptions {
+    let selections = || descriptions.iter().map(|tree| &tree.selection);
+    let outdirs = selections()
+        .filter_map(|selection| selection.outdir.as_deref())
+        .map(|dir| dir.trim_prefix(&request.test_target.root).to_string_lossy());
+    let mut outdirs = Vec::from_iter(outdirs);
+    outdirs.dedup();
+    // Several builds can't share one engine, so each uses the one in its directory.
+    let only = selections().next().filter(|_| descriptions.len() == 1);
+    let builds = BuildOptions {
+        shell: only.and_then(|only| match &only.shell {
+            ShellChoice::FromTree => None,
+            ShellChoice::Builtin => Some(BUILTIN.into()),
+            ShellChoice::Path(path) => Some(path.to_string_lossy().into()),
+        }),
+        outdir: (!outdirs.is_empty()).then(|| outdirs.join(",").into()),
+        ..BuildOptions::default()
+    };
+    let suites = SuiteOptions {
+        shell_dir: only.and_then(|only| only.shell_dir.clone()),
+        ..SuiteOptions::default()
+    };
+    NonDefaultOptions::of(&builds).and(NonDefaultOptions::of(&suites))
 }
 
 /// Lists the tests that did not run because the run stopped early, including those not yet

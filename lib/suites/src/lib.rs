@@ -45,7 +45,7 @@ mod test262;
 mod v8;
 mod wpt;
 
-pub use build::{BuildNames, GoogleTestSuite};
+pub use build::{BuildNames, BuildSelection, GoogleTestSuite};
 pub use common::commit_hash::{CommitHash, CommitHashError};
 pub use common::error::{
     EngineError, HostError, OpenError, ProbeError, ReadError, UpstreamRunnerError,

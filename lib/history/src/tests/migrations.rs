@@ -101,6 +101,17 @@ fn a_run_continues_a_history_of_every_format() {
     }
 }
 
+#[test]
+fn the_last_run_of_format_3_is_read_without_its_engine() {
+    let place = sample(3);
+    place.sql(
+        "DELETE FROM last_run; INSERT INTO last_run VALUES (7, 'runner --rerun-failed', '/srv')",
+    );
+    let run = LastRun::read(&place.path()).unwrap().unwrap().run;
+    assert_eq!(run.engine_command, "runner --rerun-failed");
+    assert_eq!((run.id, &*run.request, &*run.engine), (7, "", ""));
+}
+
 /// This fails if the tables change without a migration.
 #[test]
 fn every_format_ends_with_the_tables_of_a_new_history() {

@@ -31,7 +31,7 @@ pub fn in_history(
         return Err(PlanError::NoHistory);
     }
     let builds = history::build_histories(descriptions, request);
-    let mut last = last_ordinary_run(&builds, request)?;
+    let mut last = last_ordinary_run(descriptions, &builds, request)?;
     last.files = builds.iter().map(|build| build.path.clone()).collect();
     let mut stored = Vec::new();
     let joint =
@@ -125,8 +125,9 @@ fn has_later_result(
 
 /// Returns the failures of the checkout's last run without `--rerun-failed`, which may have tested other
 /// builds. The failures are always listed in `last_run`, but are only selected for the rerun if that run had
-/// [the same rerun command](RedRun::is_taken_over) as the request.
+/// [the same engine and command](RedRun::is_taken_over) as the request.
 fn last_ordinary_run(
+    descriptions: &[TreeDescription],
     builds: &[BuildHistory],
     request: &RunRequest,
 ) -> Result<RerunSelection, DatabaseError> {
@@ -147,11 +148,17 @@ fn last_ordinary_run(
     else {
         return Ok(RerunSelection::default());
     };
-    let this = history::ordinary_run(request);
-    let is_same_command = (&newest.command, &newest.dir) == (&this.command, &this.dir)
+    let this = history::ordinary_run(descriptions, request);
+    let is_same_engine = newest.engine == this.engine;
+    let is_taken_over = is_same_engine
+        && (&newest.request, &newest.dir) == (&this.request, &this.dir)
         && request.selection.shard.is_none();
     let here = request.environment.here.as_deref();
-    let mut command = newest.command;
+    let mut command = if is_same_engine {
+        newest.command
+    } else {
+        newest.engine_command
+    };
     if here != Some(newest.dir.as_ref()) {
         command += &format!(" (in {})", newest.dir);
     }
@@ -169,7 +176,7 @@ fn last_ordinary_run(
             conditions,
         } in last.failures
         {
-            if is_same_command {
+            if is_taken_over {
                 red.is_taken_over = true;
                 // The settings may have changed since that run. If the failure's build is not among the
                 // selected builds, rerun the test in all of them.
@@ -209,7 +216,7 @@ fn killed_run(
     let info = reader.info();
     let command = info.rerun.as_ref().map(|rerun| &rerun.command);
     let is_alike = info.configuration == history::configuration_names(descriptions, request).shared
-        || command == Some(&history::ordinary_run(request).command);
+        || command == Some(&history::ordinary_run(descriptions, request).command);
     if !is_alike || store.brief(number).is_some() {
         return None;
     }

@@ -38,6 +38,17 @@ const PEER_LIMITS: [&str; 6] = [
     "network-min-seconds",
 ];
 
+/// The options that [`RunRequest::rerun_identity`] leaves out, besides those for machines. The first
+/// three name the engine, and the others only affect speed.
+const UNCOMPARED_OPTIONS: [&str; 6] = [
+    "shell",
+    "outdir",
+    "shell-dir",
+    "warm",
+    "no-warm",
+    "no-fork-server",
+];
+
 /// The key of `--env`. It is the only machine option that also affects local tests, because it can set their locale.
 const SENT_VARIABLES: &str = "env";
 
@@ -54,31 +65,9 @@ struct PeerLimits {
 impl RunRequest {
     /// Returns the command that reruns the failed tests from the current directory.
     pub fn rerun_command(&self) -> RerunCommand {
-        let mut start = vec![self.typed_program()];
-        start.extend(self.selection.selection_args());
-        start.extend(self.settings_args());
         let limits = self.peer_limits();
-        start.extend(limits.args);
-        // The history records tolerated failures, so the command would keep failing
-        // without these options.
-        if let Some(baseline) = self
-            .policy
-            .command
-            .baseline
-            .as_ref()
-            .filter(|baseline| baseline.tolerates_failures)
-        {
-            start.extend(long_option_args(
-                "baseline",
-                Some(baseline.path.clone().into()),
-            ));
-            start.extend(long_option_args("baseline-ok", None));
-        }
-
-        let tests = &self.selection.tests;
-        let is_exact = can_be_pasted(tests);
-        let end = rerun_args(if is_exact { tests } else { &[] });
-
+        let start = [vec![self.typed_program()], self.rerun_options(limits.args)].concat();
+        let end = rerun_args(&self.selection.tests);
         let unlimited = long_option_args("max-fail", Some("0".into()));
         let limit = self
             .origins
@@ -89,10 +78,59 @@ impl RunRequest {
         RerunCommand {
             command: self.command(&limits.variables, &[&start[..], &end].concat()),
             unlimited: self.command(&limits.variables, &[start, unlimited, end].concat()),
-            is_exact,
+            is_exact: can_be_pasted(&self.selection.tests),
             limit: NonZeroU64::new(limit.unwrap_or(DEFAULT_MAX_FAILURES)),
             page: self.outputs.record.then(|| self.page_command()),
         }
+    }
+
+    /// Returns the command that reruns the failed tests with the `engine` options, which replace any
+    /// that were typed for the same keys.
+    pub fn rerun_command_with(&self, engine: NonDefaultOptions) -> String {
+        let is_replaced = |option: &DeclaredOption| engine.0.iter().any(|(new, _)| new == option);
+        let kept = self.origins.typed().only(|option| !is_replaced(option));
+        self.with_typed(kept.and(engine)).rerun_command().command
+    }
+
+    /// Returns a text that is equal for two requests if their rerun commands only differ in the
+    /// engine, or in options that affect speed or machines.
+    pub fn rerun_identity(&self) -> String {
+        let is_compared = |option: &DeclaredOption| !UNCOMPARED_OPTIONS.contains(&&*option.key());
+        let compared = self.with_typed(self.origins.typed().only(is_compared));
+        let args = [
+            compared.rerun_options(Vec::new()),
+            rerun_args(&self.selection.tests),
+        ];
+        self.command(&Variables::new(), &args.concat())
+    }
+
+    fn with_typed(&self, typed: NonDefaultOptions) -> Self {
+        Self {
+            origins: self.origins.clone().with_typed(typed),
+            ..self.clone()
+        }
+    }
+
+    /// Returns the options of the rerun command, including the given ones for machines.
+    fn rerun_options(&self, machine_args: Vec<OsString>) -> Vec<OsString> {
+        let mut args = [
+            self.selection.selection_args(),
+            self.settings_args(),
+            machine_args,
+        ]
+        .concat();
+        // The history records tolerated failures, so the command would keep failing
+        // without these options.
+        if let Some(baseline) = &self.policy.command.baseline
+            && baseline.tolerates_failures
+        {
+            args.extend(long_option_args(
+                "baseline",
+                Some(baseline.path.clone().into()),
+            ));
+            args.extend(long_option_args("baseline-ok", None));
+        }
+        args
     }
 
     /// Returns, for each of the run's plain lists, the command that runs the same tests and updates
@@ -362,9 +400,9 @@ fn test_args(tests: &[String]) -> Vec<OsString> {
     args
 }
 
-/// Returns `--rerun-failed` and TESTS, in an unambiguous order.
+/// Returns `--rerun-failed` and TESTS, in an unambiguous order. Omits TESTS if they are too long.
 fn rerun_args(tests: &[String]) -> Vec<OsString> {
-    let mut args = test_args(tests);
+    let mut args = test_args(if can_be_pasted(tests) { tests } else { &[] });
     let is_ambiguous = args.first().is_some_and(|first| looks_like_run(first));
     args.insert(
         if is_ambiguous { args.len() } else { 0 },

@@ -15,7 +15,7 @@ use flotilla_messages::{CommandArg, TestProgram};
 use flotilla_options::key;
 
 pub use self::binaries::GoogleTestSuite;
-pub use self::names::BuildNames;
+pub use self::names::{BuildNames, BuildSelection};
 use self::placement::{ChosenDirectory, NamedProgram, PathSetting, Placement};
 use crate::common::error::OpenError;
 use crate::common::layout::TreeLayout;

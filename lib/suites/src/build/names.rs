@@ -11,7 +11,7 @@ use flotilla_os::PathExt;
 
 use super::placement::Placement;
 use super::{BuildUnderTest, binaries, default_dir, program_at};
-use crate::common::options::TreeOptions;
+use crate::common::options::{ShellChoice, TreeOptions};
 
 /// The parts of the history's configuration names that identify a build.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,10 +23,45 @@ pub struct BuildNames {
     pub binary_names: BTreeMap<String, String>,
 }
 
+/// The values of the options that select a build's programs, whatever the settings and `PATH` say.
+/// Paths are absolute.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BuildSelection {
+    /// The value for `--shell`. It is [`ShellChoice::FromTree`] if the engine follows from the
+    /// directory, or if no suite runs it.
+    pub shell: ShellChoice,
+    /// The value for `--outdir`, unless the directory has no effect, or `shell_dir` replaces it.
+    pub outdir: Option<PathBuf>,
+    /// The value for `--shell-dir`, if that is set.
+    pub shell_dir: Option<PathBuf>,
+}
+
 impl BuildUnderTest {
+    /// Returns the options that select this build. `uses_engine` and `uses_dir` say whether any suite
+    /// of the project may run the engine, and may use `{build}`.
+    pub fn selection(&self, uses_engine: bool, uses_dir: impl FnOnce() -> bool) -> BuildSelection {
+        let shell = match self.identifying_engine(uses_engine) {
+            _ if !uses_engine => ShellChoice::FromTree,
+            TestProgram::Builtin => ShellChoice::Builtin,
+            TestProgram::Shell(_) if !self.has_named_engine() => ShellChoice::FromTree,
+            TestProgram::Shell(path) => ShellChoice::Path(self.root.join(path.relative())),
+        };
+        let is_selected = self.chosen_dir.is_some() || self.program_dir.is_some();
+        let dir = self.dir.clone().filter(|_| is_selected || uses_dir());
+        let (outdir, shell_dir) = match self.shell_dir {
+            Some(_) => (None, dir),
+            None => (dir, None),
+        };
+        BuildSelection {
+            shell,
+            outdir,
+            shell_dir,
+        }
+    }
+
     /// Returns the engine that identifies this build in the history. `is_used` says whether any suite of the
     /// project may run it.
-    pub fn identifying_engine(&self, is_used: impl FnOnce() -> bool) -> TestProgram {
+    pub fn identifying_engine(&self, is_used: bool) -> TestProgram {
         let Some(engine) = &self.engine else {
             return self.engine();
         };
@@ -34,7 +69,7 @@ impl BuildUnderTest {
         match engine.placement {
             // No suite runs the engine, so keep its configured path. The builds of such a project are
             // distinguished only by the `{build}` directory.
-            Placement::Moved(_) if !is_used() => program_at(&self.root, path),
+            Placement::Moved(_) if !is_used => program_at(&self.root, path),
             Placement::Moved(_) => self.engine(),
             // Version managers put a different symlink to the same directory in each terminal's `PATH`, so
             // resolve the directory. Do not resolve the file, which may link to a program whose behavior

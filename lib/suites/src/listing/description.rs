@@ -7,7 +7,7 @@ use flotilla_messages::TestProgram;
 
 use super::project::Project;
 use super::tree::TestTree;
-use crate::build::BuildNames;
+use crate::build::{BuildNames, BuildSelection};
 use crate::common::error::OpenError;
 use crate::common::options::TreeOptions;
 use crate::interface::{ProjectConfig, TreeLayout};
@@ -21,6 +21,8 @@ pub struct TreeDescription {
     pub relative_build_dir: String,
     /// The build's names in the history.
     pub build: BuildNames,
+    /// The options that select the build.
+    pub selection: BuildSelection,
     /// Architecture, such as `x64`.
     pub arch: String,
     /// `release`, `debug` or `release+dchecks`.
@@ -99,8 +101,9 @@ impl TreeDescription {
         let main_engine = (!needs_no_engine).then(|| engine.clone());
         let has_product = run.rules.has_product || options.arch.is_some() || options.mode.is_some();
         let product = has_product.then(|| format!("{}.{}", build.arch, build.mode.label()));
-        let identifying = (!needs_no_engine)
-            .then(|| shown(&programs.identifying_engine(|| project.may_use_engine())));
+        let uses_engine = project.may_use_engine();
+        let identifying =
+            (!needs_no_engine).then(|| shown(&programs.identifying_engine(uses_engine)));
         let names = BuildNames {
             name: programs.name(
                 identifying.as_deref(),
@@ -117,6 +120,8 @@ impl TreeDescription {
             build_dir: build.dir.clone().filter(|dir| dir.is_dir()),
             relative_build_dir: run.relative_build_dir(),
             build: names,
+            selection: programs
+                .selection(uses_engine, || project.may_any_custom_suite_use("outdir")),
             arch: build.arch.clone(),
             mode: build.mode.label().into(),
             detected: build.detected.clone(),

@@ -213,10 +213,14 @@ impl Project {
 
     /// Whether any suite, selected or not, may run the engine.
     pub fn may_use_engine(&self) -> bool {
-        let may_use = |_: &Path, name: &str| {
-            self.may_custom_suite_use(&BTreeSet::from([name.into()]), "shell")
-        };
-        !self.has_only_custom_suites() || any_suite(&self.run.test_root, may_use)
+        !self.has_only_custom_suites() || self.may_any_custom_suite_use("shell")
+    }
+
+    /// Whether any custom suite, selected or not, may use the option with this key.
+    pub fn may_any_custom_suite_use(&self, key: &str) -> bool {
+        any_suite(&self.run.test_root, |_, name| {
+            self.may_custom_suite_use(&BTreeSet::from([name.into()]), key)
+        })
     }
 
     /// Whether all suites come from a `suite.toml` or from `--gtest`.
