@@ -52,7 +52,8 @@ fn assert_sent(listing: &str, file: &str) {
 #[track_caller]
 fn assert_left_out(listing: &str, file: &str) {
     assert_sent(listing, "a.sh");
-    assert!(!listing.contains(file), "{listing}");
+    let (sent, _) = (listing.split_once("paths stay here")).unwrap_or((listing, ""));
+    assert!(!sent.contains(file), "{listing}");
 }
 
 fn write_settings(tree: &Fixture, file: &str, text: &str, mode: u32) {
@@ -306,18 +307,42 @@ fn an_unsent_symlink_is_only_reported_after_a_failure() {
 }
 
 #[test]
-fn the_peers_command_lists_sent_ignored_files_even_without_verbose() {
+fn the_peers_command_lists_the_ignored_paths_that_leave_and_the_untracked_ones_that_stay() {
     let tree = project("distribute = true\n");
-    tree.file(".gitignore", "*.pem\n/cache\ngenerated/\n");
-    for file in ["net/key.pem", "excluded.pem", "generated/table"] {
+    tree.file(".gitignore", "*.pem\n*.o\n/cache\ngenerated/\n");
+    tree.git(&["add", ".gitignore"]);
+    for file in [
+        "net/key.pem",
+        "excluded.pem",
+        "generated/a",
+        "generated/b",
+        ".aws/a",
+        ".aws/b",
+        ".env",
+    ] {
         tree.file(&format!("test/s/{file}"), "");
     }
-    let ran = tree.subcommand(&["peers", "--inputs=!excluded.pem"]);
-    let words = Vec::from_iter(ran.stdout().split_whitespace().map(String::from)).join(" ");
+    let words = |args: &[&str]| {
+        let ran = tree.subcommand(&[&["peers", "--inputs=!excluded.pem"], args].concat());
+        Vec::from_iter(ran.stdout().split_whitespace()).join(" ")
+    };
+    let few = words(&[]);
+    for list in [
+        "would get them: test/s/generated/, test/s/net/key.pem help:",
+        "hidden or private: test/s/.aws/, test/s/.env help:",
+    ] {
+        assert!(few.contains(list), "{few}");
+    }
+    for number in 10..60 {
+        tree.file(&format!("test/s/{number}.o"), "");
+    }
+    let many = words(&[]);
     assert!(
-        words.contains("would get them: test/s/net/key.pem help:"),
-        "{words}"
+        many.contains("them: test/s/generated/, test/s/10.o"),
+        "{many}"
     );
+    assert!(many.contains("test/s/28.o and 32 more"), "{many}");
+    assert!(words(&["-v"]).contains("test/s/59.o, test/s/net/key.pem help:"));
 }
 
 #[test]

@@ -8,8 +8,9 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use support::{Fixture, Ran, assert_output, quoted_runner, runner_path};
 
-/// `build` has the engine and `test/s` the tests. Git ignores `build` and `generated` as a whole.
-const DIRS: [&str; 11] = [
+/// `build` has the engine and `test/s` the tests. Git ignores `build` and `generated` as a whole. Only
+/// the owner can read a directory called `keys`.
+const DIRS: [&str; 19] = [
     "",
     "src/",
     "src/.libs/",
@@ -21,6 +22,14 @@ const DIRS: [&str; 11] = [
     "build/",
     "build/lib/",
     "data/",
+    "data/.keys/",
+    "keys/",
+    "src/.aws/",
+    "src/.aws/sso/",
+    "src/keys/old/",
+    "test/s/.secrets/",
+    "test/s/generated/keys/",
+    "build/lib/.cache/",
 ];
 /// Git ignores `*.pem` and `.env`.
 const NAMES: [&str; 4] = ["notes", "key.pem", ".env", ".npmrc"];
@@ -59,7 +68,7 @@ fn planted_files() -> impl Strategy<Value = PlantedFiles> {
             creation,
             is_private,
         });
-    btree_map((select(&DIRS[..]), select(&NAMES[..])), file, 10..30)
+    btree_map((select(&DIRS[..]), select(&NAMES[..])), file, 20..50)
 }
 
 /// Returns prose in which some words are paths of the project.
@@ -73,18 +82,15 @@ fn prose() -> impl Strategy<Value = String> {
 /// Whether the documented rule sends a file, given that `inputs` contains `data`.
 fn is_sent(dir: &str, name: &str, files: &PlantedFiles) -> bool {
     let file = files[&(dir, name)];
-    let is_ignored_dir = dir.starts_with("build/") || dir.ends_with("generated/");
-    let has_tracked_file = files
-        .iter()
-        .any(|((other, _), file)| other.starts_with(dir) && file.creation == Creation::Tracked);
-    let is_hidden = name.starts_with('.') && (!is_ignored_dir || has_tracked_file);
-    let is_ignored = is_ignored_dir || ["key.pem", ".env"].contains(&name);
+    let is_ignored = dir.starts_with("build/")
+        || dir.contains("generated/")
+        || ["key.pem", ".env"].contains(&name);
+    let is_personal = |name: &str| name.starts_with('.') && name != ".libs" || name == "keys";
     let is_beside_tests_or_engine = dir.starts_with("test/s/") || dir.starts_with("build/");
     file.creation == Creation::Tracked
-        || dir == "data/"
-        || !is_hidden
-            && !file.is_private
-            && dir != ".ci/"
+        || dir.starts_with("data/")
+        || !file.is_private
+            && !dir.split('/').chain([name]).any(is_personal)
             && (!is_ignored || is_beside_tests_or_engine)
 }
 
@@ -96,7 +102,7 @@ fn planting(files: &PlantedFiles, creation: Creation) -> String {
         script +=
             &format!("mkdir -p ./{dir}; echo planted >{dir}{name}; chmod {mode} {dir}{name}\n");
     }
-    script
+    script + "find . -name keys -exec chmod 700 {} +\n"
 }
 
 /// Returns a `suite.toml` with one of the `texts` in each key that holds text instead of a path.

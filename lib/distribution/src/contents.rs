@@ -1,6 +1,6 @@
 //! The files that peers need for some suites: those that something names, and how much of the rest.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 
 use flotilla_os::PathExt;
@@ -8,12 +8,10 @@ use flotilla_store::exclusion::{ExclusionPattern, is_excluded};
 use flotilla_suites::{InputScope, PeerInputs, ProgramRole, is_node_checkout, is_v8_checkout};
 
 use crate::mentions::mentioned_places;
-use crate::places::{
-    follow_links, has_hidden_name, is_hidden, is_part_of, is_within, link_chain, real_place,
-};
+use crate::personal::{PersonalKind, PersonalRule};
+use crate::places::{follow_links, is_never_sent, is_part_of, is_within, link_chain, real_place};
 use crate::project::ProjectSettings;
 use crate::scripts::is_script;
-use crate::sent_files::PrivateFileRule;
 
 /// What V8's tests load from outside their suites.
 const V8_HELPERS: [&str; 1] = ["tools"];
@@ -47,10 +45,11 @@ pub struct ShipmentContents {
     pub listed: BTreeSet<PathBuf>,
     /// The build index and the name of each suite.
     pub suites: Vec<(u32, String)>,
-    /// The real paths of the entries of `inputs`. Hidden and private files at or below these paths are sent too.
+    /// The real paths of the entries of `inputs`, and the symlinks on the way. Hidden and private files at or below these paths are sent too.
     pub declared: BTreeSet<PathBuf>,
-    /// The hidden and private files that one suite refers to. The suite can only run on peers if they are all sent.
-    pub doubtful_files: BTreeSet<PathBuf>,
+    /// The paths that one suite refers to, and that may be withheld, each with the personal entry that it is
+    /// in. The suite can only run on peers if they are all sent.
+    pub doubtful: BTreeMap<PathBuf, (PathBuf, PersonalKind)>,
     /// Every file, symlink and directory that is sent. Empty until the project has been listed.
     pub files: HashSet<PathBuf>,
 }
@@ -61,7 +60,6 @@ impl ShipmentContents {
         project: &ProjectSettings,
         mut inputs: PeerInputs,
         exclusions: &[ExclusionPattern],
-        privacy: PrivateFileRule,
     ) -> Self {
         let root = &project.root;
         let mut scope = inputs.scope;
@@ -91,7 +89,10 @@ impl ShipmentContents {
         paths.extend(project.included.iter().flat_map(|path| path.path_in(root)));
 
         let declared = inputs.declared.iter().chain(&project.included);
-        let declared = declared.flat_map(|path| root.join(path).real_path());
+        let declared = declared.flat_map(|path| {
+            let links = link_chain(root, path.trim_prefix(root)).into_iter();
+            (links.map(|link| root.join(link))).chain(root.join(path).real_path())
+        });
         let mut contents = Self {
             // An input that resolves to the root or its ancestor must not expose all of the project's hidden files.
             declared: declared.filter(|real| !root.starts_with(real)).collect(),
@@ -107,18 +108,21 @@ impl ShipmentContents {
         if contents.inputs.has_setup {
             mentions.clear();
         }
+        let rule = PersonalRule::new(project, &contents.inputs);
         for place in contents.named.iter().chain(&mentions) {
-            let path = root.join(place);
-            if (is_hidden(place) || has_hidden_name(place) || privacy.is_private(&path))
-                && path.is_file()
-            {
-                contents.doubtful_files.extend(link_chain(root, place));
+            for step in link_chain(root, place) {
+                if let Some(part) = rule.personal_part(&step)
+                    && root.join(&step).exists()
+                    && !step.ancestors().any(is_never_sent)
+                {
+                    contents.doubtful.insert(step, part);
+                }
             }
         }
         contents
     }
 
-    /// Adds the non-hidden paths in the suite's arguments and variables to `listed`, if the whole project is sent.
+    /// Adds the paths in the suite's arguments and variables to `listed`, if the whole project is sent.
     ///
     /// They don't go into `named`, because some are outputs that may be deleted before they are read. Returns the
     /// mentioned paths that tests may need on peers.
@@ -133,17 +137,14 @@ impl ShipmentContents {
         let programs = self.inputs.programs.keys();
         let programs = BTreeSet::from_iter(programs.flat_map(|path| path.real_path()));
         for place in &mentions {
-            if !is_hidden(place)
-                && !has_hidden_name(place)
-                && !is_part_of(root, place, &named)
+            if !is_part_of(root, place, &named)
                 && (root.join(place).real_path()).is_ok_and(|real| !programs.contains(&real))
             {
                 self.name(root, place, exclusions);
             }
         }
         self.listed = std::mem::replace(&mut self.named, named);
-        // Include the targets of symlinks, which are in `listed`: a visible link may point to a hidden file.
-        &mentions | &self.listed
+        mentions
     }
 
     /// Adds what it takes for a path to open by that name on a peer, unless it is excluded.

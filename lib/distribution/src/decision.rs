@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use flotilla_messages::SuiteId;
 use flotilla_os::PathExt;
 use flotilla_store::engine::{LibraryResolver, RequirementsError, arch_of, runs_on};
-use flotilla_store::exclusion::{ExclusionError, ExclusionPattern};
+use flotilla_store::exclusion::{ExclusionError, ExclusionPattern, is_excluded};
 
 use crate::contents::ShipmentContents;
 use crate::environment::PeerEnvironment;
@@ -16,7 +16,6 @@ use crate::notice::UserNotice;
 use crate::outside_files::OutsideFileError;
 use crate::platforms::{PlatformContents, merge_by_platform};
 use crate::project::{CandidateSuite, CheckoutQueries, ExcludedPattern, ProjectSettings};
-use crate::sent_files::PrivateFileRule;
 
 /// Which suites of a run may run on other machines. [`shipments`](Self::shipments) selects their files.
 #[derive(Default)]
@@ -71,14 +70,12 @@ impl DistributionPlan {
         let project = &settings;
         let mut distribution = Self::default();
         let exclusions = distribution.exclusions(project)?;
-        let privacy = PrivateFileRule::new(project);
         let mut sent = Vec::new();
         for CandidateSuite { id, name, inputs } in suites {
             match inputs {
                 Ok(mut inputs) => {
                     variables.add_suppressions(&mut inputs, &project.root);
-                    let mut contents =
-                        ShipmentContents::of_suite(project, inputs, &exclusions, privacy);
+                    let mut contents = ShipmentContents::of_suite(project, inputs, &exclusions);
                     contents.suites.push((id.0, name.clone()));
                     sent.push(SentSuite { id, name, contents });
                 }
@@ -104,7 +101,6 @@ impl DistributionPlan {
             project,
             checkout,
             exclusions: &exclusions,
-            privacy,
         };
         distribution.keep_incomplete_suites_here(lister, &mut sent);
         distribution.platforms = platforms_of(&sent);
@@ -152,23 +148,32 @@ impl DistributionPlan {
         }
     }
 
-    /// Moves the suites that refer to an unsent hidden or private file from `suites` to `local_suites`.
+    /// Moves the suites that refer to a withheld path from `suites` to `local_suites`. We can't simply
+    /// send that path: it may be a secret, or a script that loads other unsent files.
     ///
-    /// Listing the project is slow, so it is skipped unless a suite refers to a hidden or private file.
+    /// Listing the project is slow, so it is skipped unless a suite refers to a hidden or private path.
     fn keep_incomplete_suites_here(
         &mut self,
         lister: ProjectFileLister<'_>,
         suites: &mut Vec<SentSuite>,
     ) {
-        let is_in_doubt = |suite: &SentSuite| !suite.contents.doubtful_files.is_empty();
+        let is_in_doubt = |suite: &SentSuite| !suite.contents.doubtful.is_empty();
         while suites.iter().any(is_in_doubt) {
             let count = suites.len();
             for mut platform in platforms_of(suites) {
                 lister.list(&mut platform.contents);
                 self.keep_here(suites, |suite| {
-                    let file = lister.unsent_reference(&suite.contents, &platform.contents)?;
-                    let is_affected = !platform.lacks.contains(&suite.id.0);
-                    is_affected.then_some(LocalSuiteReason::PersonalFile(file))
+                    let (path, (part, kind)) =
+                        suite.contents.doubtful.iter().find(|(path, _)| {
+                            !platform.contents.files.contains(*path)
+                                && !is_excluded(&lister.project.root.join(path), lister.exclusions)
+                        })?;
+                    let reason = LocalSuiteReason::PersonalFile {
+                        path: path.clone(),
+                        part: part.clone(),
+                        kind: *kind,
+                    };
+                    (!platform.lacks.contains(&suite.id.0)).then_some(reason)
                 });
             }
             // Dropping a suite drops its inputs, which another suite may have relied on, so check again.

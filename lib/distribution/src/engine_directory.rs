@@ -21,11 +21,30 @@
 
 use std::path::{Path, PathBuf};
 
+use flotilla_suites::{PeerInputs, ProgramRole};
+
+use crate::places::link_chain;
+
 /// The files in the top directory of a build by CMake, GN or Meson, and Autoconf.
 const BUILD_FILES: [&str; 3] = ["CMakeCache.txt", "build.ninja", "config.status"];
 /// The directories that Cargo keeps for itself in the directory of each profile. Only versions
 /// before 1.100 have `deps` and `.fingerprint`.
 const CARGO_DIRECTORIES: [&str; 4] = ["deps", "build", "incremental", ".fingerprint"];
+
+/// Returns the root-relative paths of the project's programs and of the symlinks to them, each with whether it is
+/// treated as an engine. A setup program is only treated as one if it is in a Python virtual environment.
+pub fn program_places(root: &Path, inputs: &PeerInputs) -> impl Iterator<Item = (PathBuf, bool)> {
+    let inside = inputs.programs.iter();
+    let inside =
+        inside.filter_map(move |(path, it)| Some((path.strip_prefix(root).ok()?, it.role)));
+    inside.flat_map(move |(path, role)| {
+        link_chain(root, path).into_iter().map(move |place| {
+            let is_venv = |dir: &Path| root.join(dir).join("pyvenv.cfg").exists();
+            let is_engine = role > ProgramRole::Setup || place.ancestors().any(is_venv);
+            (place, is_engine)
+        })
+    })
+}
 
 /// Returns the directories below `dir` that the `engines` don't need, and adds the symlinks in the
 /// others to `links`. All paths are absolute.

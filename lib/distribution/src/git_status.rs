@@ -61,9 +61,6 @@ pub struct GitDirectory {
     /// The index of its work tree.
     tree: usize,
     pub answer: GitAnswer,
-    /// Whether an ignore pattern covers the whole directory, as is usual for a build directory. It is not enough that
-    /// each current file is ignored, since the directory's only file may be an ignored secret.
-    pub is_wholly_ignored: bool,
 }
 
 /// The status of a project's files. Queries each repository when one of its files is first looked up.
@@ -112,6 +109,15 @@ impl<'a> GitStatuses<'a> {
         })
     }
 
+    /// Whether a pattern covers all of an ignored directory, as is usual for a build. It is not enough
+    /// that each current file is ignored, since the only one may be an ignored secret.
+    pub fn is_wholly_ignored(&mut self, dir: &Path) -> bool {
+        let tree = self.directory(dir.parent().unwrap_or(dir)).tree;
+        // A build directory may ignore itself with its own `.gitignore` containing `*`. That pattern
+        // doesn't match the directory, so test an arbitrary file name inside it.
+        self.trees[tree].matches(&dir.join("any-file"), false)
+    }
+
     /// Returns git's information about the directory `dir`, and caches it.
     pub fn directory(&mut self, dir: &Path) -> GitDirectory {
         if let Some(&known) = self.dirs.get(dir) {
@@ -134,15 +140,9 @@ impl<'a> GitStatuses<'a> {
                 self.add_tree(dir, &real, self.checkout.files(&real))
             }
         };
-        let tree = &mut self.trees[index];
         let found = GitDirectory {
             tree: index,
-            answer: tree.answer,
-            // A build directory may ignore itself with its own `.gitignore` containing `*`. That pattern doesn't match
-            // the directory, so test an arbitrary file name inside it.
-            is_wholly_ignored: dir != tree.top
-                && !tree.dirs.contains_key(dir)
-                && tree.matches(&dir.join("any-file"), false),
+            answer: self.trees[index].answer,
         };
         self.dirs.insert(dir.into(), found);
         found

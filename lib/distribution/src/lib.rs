@@ -2,7 +2,7 @@
 //!
 //! [`DistributionPlan::new`] takes a [`ProjectSettings`] and the needs of its [`CandidateSuite`]s, and decides which
 //! suites may run on peers. [`DistributionPlan::shipments`] selects their files, once a run needs peers. Both read the
-//! disk, but print nothing and start no process. Each module implements one rule:
+//! disk and query git through [`CheckoutQueries`], but print nothing. Each module implements one rule:
 //!
 //! | Module | Decides |
 //! |---|---|
@@ -11,7 +11,7 @@
 //! | `local_suites` | Whether a suite may be sent at all |
 //! | `platforms` | Which builds go to the same peers |
 //! | `listing` | Which parts of the project are sent |
-//! | `sent_files`, `git_status` | Which files in those parts are sent |
+//! | `sent_files`, `personal`, `git_status` | Which files in those parts are sent |
 //! | `engine_directory` | Which parts of an engine's build are left out |
 //! | `outside_files` | Which files outside the project may be sent |
 //! | `project_path`, `path_programs` | What the project's programs in `PATH` need |
@@ -33,6 +33,7 @@ mod notice;
 mod omitted_paths;
 mod outside_files;
 mod path_programs;
+mod personal;
 mod places;
 mod platforms;
 mod policy;
@@ -51,6 +52,7 @@ pub use local_suites::{LocalSuite, LocalSuiteReason, explain};
 pub use notice::UserNotice;
 pub use omitted_paths::OmittedPaths;
 pub use outside_files::OutsideFileError;
+pub use personal::PersonalKind;
 pub use policy::{LocalCapacity, MachineSettings, PeerOptOut, PeerPolicy, PeerRequirement};
 pub use project::{CandidateSuite, CheckoutQueries, ExcludedPattern, GitFailure, ProjectSettings};
 pub use scripts::is_script;

@@ -5,20 +5,21 @@ use std::path::{Path, PathBuf};
 
 use flotilla_os::PathExt;
 use flotilla_store::exclusion::{ExclusionPattern, is_excluded};
-use flotilla_suites::{PeerInputs, ProgramRole, is_node_checkout, is_v8_checkout};
+use flotilla_suites::{PeerInputs, is_node_checkout, is_v8_checkout};
 
 use crate::contents::{SendScope, ShipmentContents, main_programs};
-use crate::engine_directory::intermediates;
+use crate::engine_directory::{intermediates, program_places};
 use crate::git_status::{GitAnswer, GitStatus, GitStatuses};
 use crate::mentions::mentioned_places;
 use crate::notice::UserNotice;
+use crate::personal::PersonalRule;
 use crate::places::{
-    children, has_hidden_name, has_more_than, is_hidden, is_never_sent, is_part_of, is_within,
-    link_chain, real_place, top_level,
+    children, has_hidden_name, is_never_sent, is_part_of, is_within, link_chain, parts_without,
+    real_place, top_level,
 };
 use crate::project::{CheckoutQueries, ProjectSettings};
 use crate::scripts::{is_script, looks_runnable};
-use crate::sent_files::{FileWalk, PrivateFileRule, WalkedFiles};
+use crate::sent_files::{FileWalk, WalkedFiles};
 
 /// What Node's tests don't read in its checkout. Each is larger than all the rest.
 const NODE_OMISSIONS: [&str; 2] = ["deps/v8", "out"];
@@ -29,7 +30,6 @@ pub struct ProjectFileLister<'a> {
     pub project: &'a ProjectSettings,
     pub checkout: &'a dyn CheckoutQueries,
     pub exclusions: &'a [ExclusionPattern],
-    pub privacy: PrivateFileRule,
 }
 
 /// What a listing has found, besides the files to send. Paths are places.
@@ -37,8 +37,10 @@ pub struct ProjectFileLister<'a> {
 pub struct ListingReport {
     /// The paths that are not sent, but that tests might need.
     pub omitted: BTreeSet<PathBuf>,
-    /// The sent files that git ignores, apart from those in wholly ignored directories.
+    /// The sent files that git ignores. A wholly ignored directory stands for its files.
     pub sent_although_ignored: BTreeSet<PathBuf>,
+    /// The untracked entries that would be sent if they weren't hidden or private.
+    pub withheld: BTreeSet<PathBuf>,
     /// What the user should know if the files are sent.
     pub notices: BTreeSet<UserNotice>,
     /// Whether a query of git has failed.
@@ -67,6 +69,7 @@ impl ProjectFileLister<'_> {
         let root = &self.project.root;
         let mut report = ListingReport::default();
         let mut statuses = GitStatuses::new(root, self.checkout);
+        let mut rule = PersonalRule::new(self.project, &contents.inputs);
         let mut parts = ProjectParts::default();
         match contents.extent {
             SendScope::Named => {}
@@ -78,13 +81,15 @@ impl ProjectFileLister<'_> {
                 };
                 parts.add(node_sources(root, &contents.inputs), lowest);
             }
-            SendScope::Whole => parts = self.whole_project(contents, &mut statuses, &mut report),
+            SendScope::Whole => {
+                parts = self.whole_project(contents, &mut statuses, &mut rule, &mut report);
+            }
         }
 
         let mut walk = FileWalk {
             root,
             statuses,
-            privacy: self.privacy,
+            rule,
             exclusions: self.exclusions,
             inputs: &contents.declared,
             linked: &contents.linked,
@@ -112,15 +117,16 @@ impl ProjectFileLister<'_> {
         if contents.extent != SendScope::Named || !found.withheld.is_empty() {
             report.notices.extend(failure.map(UserNotice::GitFailed));
         }
-        report.omitted = &found.omitted | &found.withheld;
-        // Don't report a directory as omitted if it contains only named files, which are sent, or files that this run
-        // writes, such as its cache.
-        let mut unmissed = &contents.named - &found.withheld;
+        // Don't report the files that this run writes, such as its cache, or a directory as omitted if it
+        // contains only those and named files, which are sent.
         let written = self.project.withheld.iter();
-        unmissed.extend(written.flat_map(|path| path.path_in(root)));
-        report
-            .omitted
-            .retain(|place| !found.sent.contains(place) && has_more_than(root, place, &unmissed));
+        let written = BTreeSet::from_iter(written.flat_map(|path| path.path_in(root)));
+        report.withheld = self.settle_withheld(&mut found, &written);
+        let unmissed = &(&contents.named - &found.withheld) | &written;
+        found.omitted.retain(|place| {
+            !found.sent.contains(place) && !parts_without(root, place, &unmissed).is_empty()
+        });
+        report.omitted = &found.omitted | &report.withheld;
         report.sent_although_ignored = found.sent_although_ignored;
         for program in contents.inputs.programs.values_mut() {
             program.files.retain(|file| {
@@ -143,8 +149,7 @@ impl ProjectFileLister<'_> {
         }
         let names = BTreeSet::from_iter(found.withheld.iter().flat_map(|place| place.file_name()));
         if !names.is_empty() {
-            let may_be_withheld =
-                |test: &Path| test.file_name().is_some_and(|name| names.contains(name));
+            let may_be_withheld = |test: &Path| test.iter().any(|name| names.contains(name));
             for (build, suite) in &contents.suites {
                 files.extend(self.checkout.test_files(*build, suite, &may_be_withheld));
             }
@@ -153,8 +158,39 @@ impl ProjectFileLister<'_> {
             .iter()
             .flat_map(|file| link_chain(root, file.trim_prefix(root)))
         {
-            found.sent.extend(found.withheld.take(&place));
+            if is_within(&place, &found.withheld) {
+                found.withheld.remove(&place);
+                found.sent.insert(place);
+            }
         }
+    }
+
+    /// Sends the withheld directories that lead to sent files. Returns the largest entries that remain
+    /// withheld as a whole, apart from the excluded and the `written` ones.
+    fn settle_withheld(
+        self,
+        found: &mut WalkedFiles,
+        written: &BTreeSet<PathBuf>,
+    ) -> BTreeSet<PathBuf> {
+        let root = &self.project.root;
+        let is_cut_off = |place: &&PathBuf| {
+            let parent = place.parent().unwrap_or(place);
+            !found.sent.contains(parent) && is_within(parent, &found.withheld)
+        };
+        let inside = BTreeSet::from_iter(found.sent.iter().filter(is_cut_off).cloned());
+        found.sent.extend(
+            inside
+                .iter()
+                .flat_map(|place| place.ancestors())
+                .map(PathBuf::from),
+        );
+        let others = &inside | written;
+        let outermost = (found.withheld.iter())
+            .filter(|place| !is_within(place.parent().unwrap_or(place), &found.withheld));
+        let parts = outermost.flat_map(|place| parts_without(root, place, &others));
+        parts
+            .filter(|place| !is_excluded(&root.join(place), self.exclusions))
+            .collect()
     }
 
     /// Returns the parts to send for a suite that needs the whole project.
@@ -162,35 +198,30 @@ impl ProjectFileLister<'_> {
         self,
         contents: &mut ShipmentContents,
         statuses: &mut GitStatuses<'_>,
+        rule: &mut PersonalRule,
         report: &mut ListingReport,
     ) -> ProjectParts {
         let root = &self.project.root;
         let mut parts = ProjectParts::default();
         let entries = self.project_entries(contents, report);
-        let mut dirs = program_dirs(root, contents, statuses);
+        let mut dirs = program_dirs(root, contents, statuses, rule);
         dirs.retain(|dir| is_within(dir, &entries) && real_place(root, dir).as_ref() == Some(dir));
         if has_native_engine(root, &contents.inputs) {
             parts.intermediates = self.find_intermediates(contents, &dirs, statuses);
         }
-        let hidden =
-            entries_of(root, "").filter(|entry| is_hidden(entry) && !entries.contains(entry));
-        let hidden = hidden.collect();
         parts.add(dirs, GitStatus::Ignored);
         parts.add(entries, GitStatus::Untracked);
-        parts.add(hidden, GitStatus::Tracked);
         parts
     }
 
-    /// Returns the top-level entries whose untracked files are sent along with the tracked ones. A hidden entry is
-    /// only included if it contains an engine.
+    /// Returns the top-level entries that are sent.
     fn project_entries(
         self,
         contents: &ShipmentContents,
         report: &mut ListingReport,
     ) -> BTreeSet<PathBuf> {
         let root = &self.project.root;
-        let mut entries =
-            BTreeSet::from_iter(entries_of(root, "").filter(|entry| !is_hidden(entry)));
+        let mut entries = BTreeSet::from_iter(entries_of(root, ""));
         if is_v8_checkout(root) || is_node_checkout(root) {
             for dir in contents
                 .inputs
@@ -206,11 +237,7 @@ impl ProjectFileLister<'_> {
             let Some(dir) = top_level(&place).filter(|dir| !root.join(dir).is_symlink()) else {
                 continue;
             };
-            if is_hidden(&dir) && !is_engine {
-                // A directory such as `.ci` has secrets beside its scripts.
-                continue;
-            }
-            if is_hidden(&dir) && !contents.named.contains(&dir) {
+            if is_engine && has_hidden_name(&dir) && !contents.named.contains(&dir) {
                 report
                     .notices
                     .insert(UserNotice::HiddenDirectory(dir.clone()));
@@ -244,7 +271,7 @@ impl ProjectFileLister<'_> {
         let mut is_shared = |target: PathBuf| {
             let is_ignored =
                 !is_within(&target, program_dirs) && statuses.ignored_around(&target).is_some();
-            (is_ignored || is_within(&target, &omitted)) && !is_hidden(&target)
+            is_ignored || is_within(&target, &omitted)
         };
         for link in links.iter().map(|link| link.trim_prefix(root)) {
             if is_within(link, program_dirs) && real_place(root, link).is_some_and(&mut is_shared) {
@@ -252,23 +279,6 @@ impl ProjectFileLister<'_> {
             }
         }
         omitted
-    }
-
-    /// Returns a hidden or private file that `suite` refers to, but that is neither sent nor excluded.
-    ///
-    /// `all` is the listed contents of all suites. We can't simply add the file: it may be a secret, or a script that
-    /// loads other unsent files.
-    pub fn unsent_reference(
-        self,
-        suite: &ShipmentContents,
-        all: &ShipmentContents,
-    ) -> Option<PathBuf> {
-        let root = &self.project.root;
-        let mut places = suite.doubtful_files.iter();
-        let is_unsent = |place: &&PathBuf| {
-            !all.files.contains(*place) && !is_excluded(&root.join(place), self.exclusions)
-        };
-        places.find(is_unsent).cloned()
     }
 }
 
@@ -288,17 +298,24 @@ fn node_sources(root: &Path, inputs: &PeerInputs) -> BTreeSet<PathBuf> {
 /// Returns the directories whose git-ignored files are sent too.
 ///
 /// An engine or a git-ignored script may load any file near it. So for each, this returns its parent directory and the
-/// outermost ignored directory that contains it.
+/// outermost ignored directory that contains it. Exempts such a script from the `rule`, like an engine.
 fn program_dirs(
     root: &Path,
     contents: &ShipmentContents,
     statuses: &mut GitStatuses<'_>,
+    rule: &mut PersonalRule,
 ) -> BTreeSet<PathBuf> {
     let inputs = &contents.inputs;
     let mut programs = Vec::from_iter(program_places(root, inputs));
     for script in mentioned_places(&inputs.leading_args, root) {
         if !is_part_of(root, &script, &contents.named) && looks_runnable(&root.join(&script)) {
             for place in link_chain(root, &script) {
+                // A top-level directory such as `.ci` has secrets beside its scripts.
+                if statuses.ignored_around(&place).is_some()
+                    && !top_level(&place).is_some_and(|dir| has_hidden_name(&dir))
+                {
+                    rule.exempt(&place);
+                }
                 programs.push((place, false));
             }
         }
@@ -312,21 +329,6 @@ fn program_dirs(
     }
     dirs.remove(Path::new(""));
     dirs
-}
-
-/// Returns the root-relative paths of the project's programs and of the symlinks to them, each with whether it is
-/// treated as an engine. A setup program is only treated as one if it is in a Python virtual environment.
-fn program_places(root: &Path, inputs: &PeerInputs) -> impl Iterator<Item = (PathBuf, bool)> {
-    let inside = inputs.programs.iter();
-    let inside =
-        inside.filter_map(move |(path, it)| Some((path.strip_prefix(root).ok()?, it.role)));
-    inside.flat_map(move |(path, role)| {
-        link_chain(root, path).into_iter().map(move |place| {
-            let is_venv = |dir: &Path| root.join(dir).join("pyvenv.cfg").exists();
-            let is_engine = role > ProgramRole::Setup || place.ancestors().any(is_venv);
-            (place, is_engine)
-        })
-    })
 }
 
 /// Whether the engine's location is known. A script, or an interpreter such as `sh`, may start the

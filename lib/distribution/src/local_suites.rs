@@ -12,7 +12,8 @@ use flotilla_suites::{LocalOnlyReason, is_root};
 use crate::contents::{SendScope, ShipmentContents, main_programs};
 use crate::notice::toml_string;
 use crate::outside_files::{OutsideFileError, outside_files, shown};
-use crate::places::{has_hidden_name, is_hidden, link_chain, top_level};
+use crate::personal::PersonalKind;
+use crate::places::link_chain;
 use crate::project::ProjectSettings;
 use crate::scripts::is_tied_to;
 
@@ -36,14 +37,18 @@ pub enum LocalSuiteReason {
     #[error("`inputs` excludes {}, which other machines would need", shown(.0))]
     Excluded(PathBuf),
     #[error(
-        "the suite mentions {}, which is {} and which git does not track\n\
+        "the suite mentions {}, which is {}{kind} and which git does not track\n\
          help: to send it, add {} to the `inputs` of suite.toml; if no test needs it, add {} to those of runner.toml",
-        shown(.0),
-        if is_hidden(.0) || has_hidden_name(.0) { "hidden" } else { "readable only by its owner" },
-        toml_string(hidden_part(.0)),
-        toml_string(format!("!{}", pattern_for(.0)))
+        shown(.path),
+        if .part == .path { "" } else { "in a directory that is " },
+        toml_string(.part),
+        toml_string(format!("!{}", pattern_for(.path)))
     )]
-    PersonalFile(PathBuf),
+    PersonalFile {
+        path: PathBuf,
+        part: PathBuf,
+        kind: PersonalKind,
+    },
     #[error(
         "other machines would get all of {}, which does not look like a project\n\
          help: run from the project's directory, or pass --root to send this one",
@@ -189,10 +194,4 @@ fn check_is_project(root: &Path, home: Option<&Path>) -> Result<(), LocalSuiteRe
     // Many people keep their home directory in a repository.
     let is_project = marked.is_some_and(|dir| !home.is_some_and(|home| home.starts_with(dir)));
     is_project.ok_or_else(|| LocalSuiteReason::NoProject(root.into()))
-}
-
-/// Returns the first component of `place` if that component is hidden, and otherwise the whole path.
-fn hidden_part(place: &Path) -> PathBuf {
-    let entry = top_level(place).filter(|entry| is_hidden(entry));
-    entry.unwrap_or_else(|| place.into())
 }

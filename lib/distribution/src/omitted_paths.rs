@@ -9,8 +9,8 @@ use flotilla_messages::case::normalize;
 use crate::mentions::SEPARATORS;
 use crate::notice::toml_string;
 use crate::outside_files::shown;
-use crate::places::{has_hidden_name, is_hidden, is_within, typed_children};
-use crate::sent_files::PrivateFileRule;
+use crate::personal::{PersonalKind, PersonalRule};
+use crate::places::{has_hidden_name, is_within, typed_children};
 
 /// The maximum number of omitted paths that a hint lists. An in-tree build can have hundreds of ignored files.
 const MAX_NAMED: usize = 8;
@@ -29,7 +29,7 @@ enum OmittedKind {
 
 impl OmittedKind {
     fn of(root: &Path, place: &Path) -> Self {
-        let is_of_tool = is_hidden(place) || place.ends_with("CMakeFiles");
+        let is_of_tool = has_hidden_name(place) || place.ends_with("CMakeFiles");
         match (root.join(place).is_dir(), is_of_tool) {
             (true, false) => Self::Directory,
             (true, true) => Self::ToolDirectory,
@@ -43,7 +43,7 @@ impl OmittedKind {
 #[derive(Debug)]
 pub struct OmittedPaths {
     pub(crate) root: PathBuf,
-    pub(crate) privacy: PrivateFileRule,
+    pub(crate) rule: PersonalRule,
     /// The omitted paths, relative to the root. Some files below an omitted directory may still be sent.
     pub(crate) places: BTreeSet<PathBuf>,
     /// For each platform, the root-relative paths that are sent.
@@ -72,8 +72,8 @@ impl OmittedPaths {
             // Users paste the suggested `inputs` line, so only suggest directories and the files that a failure
             // mentions, and nothing hidden or private. Other files are more likely to be secret keys.
             if kind <= OmittedKind::Directory
-                && !place.iter().any(is_hidden)
-                && !self.has_private_file(place)
+                && self.rule.personal_part(place).is_none()
+                && !self.has_private_entry(place)
             {
                 offered.retain(|file: &&PathBuf| !file.starts_with(place));
                 offered.push(place);
@@ -85,9 +85,9 @@ impl OmittedPaths {
         let mut help = String::new();
         if in_output
             .iter()
-            .any(|file| has_hidden_name(file) || self.has_private_file(file))
+            .any(|file| self.rule.personal_part(file).is_some())
         {
-            help += "\nnote: a file that git doesn't track stays here if it is hidden, or if only you can read it";
+            help += "\nnote: a file that git doesn't track stays here if it or its directory is hidden, or only readable by you";
         }
         if !ranked.is_empty() {
             help += "\nhelp: to send those that tests need, pass them to --inputs";
@@ -128,14 +128,11 @@ impl OmittedPaths {
         files
     }
 
-    /// Whether the entry at `place` is a private file, or contains one.
-    fn has_private_file(&self, place: &Path) -> bool {
-        let path = self.root.join(place);
-        if !path.is_dir() {
-            return self.privacy.is_private(&path);
-        }
-        // Skip symlinks: adding a directory to `inputs` doesn't send the targets of the symlinks in it.
-        typed_children(&self.root, place)
-            .any(|(entry, kind)| !kind.is_symlink() && self.has_private_file(&entry))
+    /// Whether there is a private entry anywhere below `dir`.
+    fn has_private_entry(&self, dir: &Path) -> bool {
+        typed_children(&self.root, dir).any(|(entry, kind)| {
+            self.rule.kind_of(&entry) == Some(PersonalKind::Private)
+                || kind.is_dir() && self.has_private_entry(&entry)
+        })
     }
 }

@@ -1,7 +1,6 @@
 //! Operations on *places*, which are normalized paths relative to the root.
 
 use std::collections::BTreeSet;
-use std::ffi::OsStr;
 use std::fs::FileType;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
@@ -78,12 +77,16 @@ pub fn is_never_sent(place: &Path) -> bool {
     EXCLUDED.iter().any(|name| place.ends_with(name))
 }
 
-/// Whether anything at or below `place` is not among `others`, and could be sent.
-pub fn has_more_than(root: &Path, place: &Path, others: &BTreeSet<PathBuf>) -> bool {
-    !others.contains(place)
-        && !is_never_sent(place)
-        && (!has_any_of(place, others)
-            || children(root, place).any(|entry| has_more_than(root, &entry, others)))
+/// Returns the largest entries at or below `place` that contain none of `others`, and could be sent.
+pub fn parts_without(root: &Path, place: &Path, others: &BTreeSet<PathBuf>) -> Vec<PathBuf> {
+    if others.contains(place) || is_never_sent(place) {
+        Vec::new()
+    } else if has_any_of(place, others) {
+        let entries = children(root, place);
+        Vec::from_iter(entries.flat_map(|entry| parts_without(root, &entry, others)))
+    } else {
+        vec![place.into()]
+    }
 }
 
 /// Returns the places of a directory's entries, or none if it cannot be read.
@@ -105,14 +108,9 @@ pub fn top_level(path: &Path) -> Option<PathBuf> {
         .map(PathBuf::from)
 }
 
-/// Whether a place starts with a hidden name.
-pub fn is_hidden(place: impl AsRef<OsStr>) -> bool {
-    place.as_ref().as_encoded_bytes().starts_with(b".")
-}
-
 /// Whether the last component of `place` starts with a dot.
 pub fn has_hidden_name(place: &Path) -> bool {
-    place.file_name().is_some_and(is_hidden)
+    (place.file_name()).is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
 }
 
 #[cfg(test)]

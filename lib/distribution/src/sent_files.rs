@@ -1,61 +1,26 @@
-//! Expands directories into the files to send to peers.
+//! Expands directories into the files to send to peers, by this rule:
 //!
-//! The input scan sends no other file of the project, so only this module applies the rule for personal files:
-//!
-//! > A file that git doesn't track is not sent if it is hidden or private, unless `inputs` covers it.
+//! > An untracked file stays on this machine if it, or a directory that it is in, is hidden or
+//! > private, unless `inputs` covers it.
 
 use std::collections::{BTreeSet, HashSet};
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use flotilla_os::PathExt;
 use flotilla_store::exclusion::{ExclusionPattern, is_excluded};
 
 use crate::git_status::{GitAnswer, GitStatus, GitStatuses};
-use crate::places::{has_hidden_name, is_never_sent, is_within, typed_children};
-use crate::project::ProjectSettings;
-
-/// The permission bits that let the group and other users read a file.
-const READABLE_BY_OTHERS: u32 = 0o044;
-
-/// Recognizes private files, which only their owner can read. Keys and core dumps are created that way.
-#[derive(Clone, Copy, Debug)]
-pub struct PrivateFileRule {
-    /// False if the umask or the file system makes every file owner-only, so that the mode doesn't indicate a secret.
-    is_mode_deliberate: bool,
-}
-
-impl PrivateFileRule {
-    pub fn new(project: &ProjectSettings) -> Self {
-        let rule = Self {
-            is_mode_deliberate: project.umask & READABLE_BY_OTHERS != READABLE_BY_OTHERS,
-        };
-        // A file system without permissions gives all entries the same mode. So ignore modes if every top-level entry
-        // looks private.
-        let mut entries = typed_children(&project.root, Path::new(""));
-        let is_mode_deliberate = rule.is_mode_deliberate
-            && entries.any(|(place, kind)| {
-                !kind.is_symlink() && !rule.is_private(&project.root.join(place))
-            });
-        Self { is_mode_deliberate }
-    }
-
-    /// Whether the file at an absolute path is private.
-    pub fn is_private(self, path: &Path) -> bool {
-        let is_owners_alone = |mode| mode & (0o400 | READABLE_BY_OTHERS) == 0o400;
-        self.is_mode_deliberate
-            && (path.metadata()).is_ok_and(|found| is_owners_alone(found.permissions().mode()))
-    }
-}
+use crate::personal::{PersonalKind, PersonalRule};
+use crate::places::{is_never_sent, is_within, top_level, typed_children};
 
 /// The outcome of a [`FileWalk`]. Paths are relative to the root.
 #[derive(Default)]
 pub struct WalkedFiles {
     /// The files, symlinks and directories that are sent.
     pub sent: HashSet<PathBuf>,
-    /// The sent files that git ignores, apart from those in wholly ignored directories.
+    /// The sent files that git ignores. A wholly ignored directory stands for its files.
     pub sent_although_ignored: BTreeSet<PathBuf>,
-    /// The hidden and private files that are not sent.
+    /// The entries that the rule keeps here. Some files in such a directory may still be sent.
     pub withheld: BTreeSet<PathBuf>,
     /// The other files and directories that a walk has left out. Another walk may have sent them.
     pub omitted: BTreeSet<PathBuf>,
@@ -65,7 +30,7 @@ pub struct WalkedFiles {
 pub struct FileWalk<'a> {
     pub root: &'a Path,
     pub statuses: GitStatuses<'a>,
-    pub privacy: PrivateFileRule,
+    pub rule: PersonalRule,
     pub exclusions: &'a [ExclusionPattern],
     /// The real paths of all `inputs`.
     pub inputs: &'a BTreeSet<PathBuf>,
@@ -84,45 +49,65 @@ impl FileWalk<'_> {
             true => path.metadata(),
             false => path.symlink_metadata(),
         };
-        let mut pending = Vec::from_iter(found.map(|found| (start.to_owned(), found.file_type())));
-        while let Some((place, kind)) = pending.pop() {
+        let Ok(found) = found else { return };
+        let in_personal = start.ancestors().skip(1).any(|dir| self.is_personal(dir));
+        let mut pending = vec![(start.to_owned(), found.file_type(), in_personal)];
+        while let Some((place, kind, in_personal)) = pending.pop() {
             let status = self.statuses.of(&place, kind);
             if status < lowest || skipped.contains(&place) {
                 self.found.omitted.insert(place);
                 continue;
             }
-            if kind.is_file() && status != GitStatus::Tracked && !self.admits(&place, status) {
+            let path = self.root.join(&place);
+            let is_tracked = status == GitStatus::Tracked;
+            // A tracked directory may have untracked files, but a tracked file needs no check.
+            let is_personal =
+                (kind.is_dir() || !is_tracked) && (in_personal || self.is_personal(&place));
+            let is_withheld = is_personal && !is_tracked && !self.is_input(&path);
+            // The scan applies the exclusions to every entry. Checking directories here only saves time.
+            // A withheld directory is searched for nested repositories, except at the top, where
+            // directories such as `.cache` are huge, and not the project's.
+            if kind.is_dir()
+                && !is_excluded(&path, self.exclusions)
+                && !(is_withheld && top_level(&place).is_some_and(|top| self.is_personal(&top)))
+            {
+                for (entry, kind) in typed_children(self.root, &place) {
+                    if !is_never_sent(&entry) && !self.found.sent.contains(&entry) {
+                        pending.push((entry, kind, is_personal));
+                    }
+                }
+            }
+            if is_withheld {
                 self.found.withheld.insert(place);
                 continue;
             }
-            // The scan applies the exclusions to every entry. Checking directories here only saves time.
-            if kind.is_dir() && !is_excluded(&self.root.join(&place), self.exclusions) {
-                let is_new =
-                    |entry: &Path| !is_never_sent(entry) && !self.found.sent.contains(entry);
-                pending
-                    .extend(typed_children(self.root, &place).filter(|(entry, _)| is_new(entry)));
+            if status == GitStatus::Ignored
+                && !is_within(&place, &self.found.sent_although_ignored)
+                && (!kind.is_dir() || self.statuses.is_wholly_ignored(&place))
+            {
+                self.found.sent_although_ignored.insert(place.clone());
             }
             self.found.sent.insert(place);
         }
     }
 
-    /// Applies the rule for personal files to an untracked or ignored regular file. Returns whether it is sent.
-    fn admits(&mut self, place: &Path, status: GitStatus) -> bool {
+    /// Whether `inputs` covers the entry at an absolute path, or what it leads to.
+    fn is_input(&self, path: &Path) -> bool {
+        let own = (path.parent().zip(path.file_name()))
+            .and_then(|(dir, name)| Some(dir.real_path().ok()?.join(name)));
+        (own.into_iter().chain(path.real_path())).any(|real| is_within(&real, self.inputs))
+    }
+
+    /// Whether an entry is itself hidden or private.
+    fn is_personal(&mut self, place: &Path) -> bool {
+        let kind = self.rule.kind_of(place);
         let parent = place.parent().unwrap_or(place);
-        let dir = self.statuses.directory(parent);
-        let is_ignored = status == GitStatus::Ignored;
-        // Two kinds of dotfiles are not treated as hidden: those in a wholly ignored directory, such as a build's
-        // `.config`, and, without a repository, those in subdirectories that aren't ignored. The latter presumably
-        // came with an unpacked archive.
-        let is_hidden = has_hidden_name(place)
-            && !dir.is_wholly_ignored
-            && (dir.answer != GitAnswer::NoRepository || is_ignored || parent.is_empty());
-        let path = self.root.join(place);
-        let is_admitted = !(is_hidden || self.privacy.is_private(&path))
-            || (path.real_path()).is_ok_and(|real| is_within(&real, self.inputs));
-        if is_admitted && is_ignored && !dir.is_wholly_ignored {
-            self.found.sent_although_ignored.insert(place.into());
-        }
-        is_admitted
+        // Without a repository, a hidden entry below the top presumably came with an unpacked
+        // archive, unless it is ignored.
+        let is_from_archive = kind == Some(PersonalKind::Hidden)
+            && !parent.is_empty()
+            && self.statuses.directory(parent).answer == GitAnswer::NoRepository
+            && self.statuses.ignored_around(place).is_none();
+        kind.is_some() && !is_from_archive
     }
 }

@@ -27,12 +27,12 @@ use crate::notice::UserNotice;
 use crate::omitted_paths::OmittedPaths;
 use crate::outside_files::{outside_files, outside_notice};
 use crate::path_programs::PathPrograms;
+use crate::personal::PersonalRule;
 use crate::places::follow_links;
 use crate::platforms::PlatformContents;
 use crate::private_libraries::PrivateLibraries;
 use crate::project::{CheckoutQueries, ProjectSettings};
 use crate::project_path::project_path;
-use crate::sent_files::PrivateFileRule;
 
 /// What peers get of a run, and what they don't.
 pub struct RunShipments {
@@ -40,8 +40,10 @@ pub struct RunShipments {
     pub shipments: Vec<Shipment>,
     /// The paths that are not sent.
     pub omitted: OmittedPaths,
-    /// The places of the sent files that git ignores, apart from those in wholly ignored directories.
+    /// The places of the sent files that git ignores. A wholly ignored directory stands for its files.
     pub sent_although_ignored: BTreeSet<PathBuf>,
+    /// The untracked files and directories that would be sent if they weren't hidden or private.
+    pub withheld: BTreeSet<PathBuf>,
     /// Whether a query of git has failed, so that the selection relies on the ignore files.
     pub has_git_failed: bool,
     /// What the user should know if the files are sent.
@@ -75,13 +77,12 @@ impl DistributionPlan {
             project,
             checkout,
             exclusions: &self.exclusions,
-            privacy: PrivateFileRule::new(project),
         };
         let mut all = RunShipments {
             shipments: Vec::new(),
             omitted: OmittedPaths {
                 root: project.root.clone(),
-                privacy: lister.privacy,
+                rule: PersonalRule::new(project, &PeerInputs::default()),
                 places: BTreeSet::new(),
                 sent: Vec::new(),
                 excluded: Vec::from_iter(
@@ -92,6 +93,7 @@ impl DistributionPlan {
                 ),
             },
             sent_although_ignored: BTreeSet::new(),
+            withheld: BTreeSet::new(),
             has_git_failed: false,
             notices: BTreeSet::from_iter(
                 project
@@ -109,6 +111,7 @@ impl DistributionPlan {
             all.omitted.places.extend(report.omitted);
             all.sent_although_ignored
                 .extend(report.sent_although_ignored);
+            all.withheld.extend(report.withheld);
             all.has_git_failed |= report.has_git_failed;
             all.notices.extend(report.notices);
             let (engine, libraries) = engine(lister, &resolver, &mut contents, arch)?;

@@ -3,13 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::fmt::Display;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
 use flotilla_distribution::{LocalCapacity, explain};
 use flotilla_messages::untrusted::{LONG, untrusted_text};
-use flotilla_messages::wording::counted;
+use flotilla_messages::wording::{counted, short_list};
 use flotilla_messages::{PeerRole, PeerRoleChange};
+use flotilla_plan::request::RunRequest;
 use flotilla_proxy::launch::{WorkerLaunchMethod, WorkerLaunchers};
 use flotilla_proxy::peers::PeersOptions;
 use flotilla_proxy::proxy::{PeerTarget, PeerTransport, check_port};
@@ -23,6 +25,8 @@ use crate::machines::{ExecutorRow, MachineReport, PeerSearchContext};
 
 /// The placeholder for the machine name in the row that explains why no peer is used.
 const NO_PEERS: &str = "(no peers)";
+/// The number of ignored paths, and of withheld ones, that are listed without `--verbose`.
+const MAX_LISTED_PATHS: usize = 20;
 
 impl ExecutorRow {
     /// Creates a row from the executor's description of itself, or from the reason why it is not
@@ -145,11 +149,9 @@ fn describe_inputs(
         let tree = scan(selection, &mut cache)?;
         // The user's exclusions are only applied by the scan, so list just the git-ignored files that it kept.
         for file in &tree.scanned {
-            ignored.extend(
-                selected
-                    .sent_although_ignored
-                    .get(file.path.trim_prefix(&selection.root)),
-            );
+            let parts = file.path.trim_prefix(&selection.root).ancestors();
+            let listed = parts.filter(|part| selected.sent_although_ignored.contains(*part));
+            ignored.extend(listed.last().map(Path::to_owned));
         }
         report.notes.extend(tree.unsent.notice());
         for place in tree.programs.stubs.keys() {
@@ -166,17 +168,39 @@ fn describe_inputs(
             *largest = size.max(*largest);
         }
     }
+    let request = search_context.request;
     if !ignored.is_empty() {
-        let names = ignored
-            .iter()
-            .map(|path| untrusted_text(path.as_os_str().as_encoded_bytes(), LONG));
         report.notes.push(format!(
-            "git ignores these files, but other machines would get them: {}\n\
+            "git ignores these paths, but other machines would get them: {}\n\
              help: withhold any secrets with --inputs '!PATTERN'",
-            Vec::from_iter(names).join(", ")
+            path_list(&ignored, request)
+        ));
+    }
+    if !selected.withheld.is_empty() {
+        report.notes.push(format!(
+            "these untracked paths stay here, because they or their directories are hidden or private: {}\n\
+             help: if tests need any of them, add those to git or to `inputs`",
+            path_list(&selected.withheld, request)
         ));
     }
     Ok(())
+}
+
+/// Lists paths that are relative to the root. Directories come first, so that the object files of a
+/// build in the source tree don't crowd them out.
+fn path_list(paths: &BTreeSet<PathBuf>, request: &RunRequest) -> String {
+    let mut names = Vec::new();
+    for path in paths {
+        let is_dir = request.test_target.root.join(path).is_dir();
+        let name = untrusted_text(path.as_os_str().as_encoded_bytes(), LONG);
+        names.push(if is_dir { name + "/" } else { name });
+    }
+    names.sort_by_key(|name| !name.ends_with('/'));
+    if request.outputs.is_verbose() || names.len() <= MAX_LISTED_PATHS {
+        names.join(", ")
+    } else {
+        short_list(names, MAX_LISTED_PATHS) + " (-v lists all)"
+    }
 }
 
 async fn check_all(peers: PeersOptions) -> Vec<ExecutorRow> {

@@ -136,6 +136,7 @@ impl RunCheckout {
     ) -> SelectedInputs {
         let mut selected = SelectedInputs {
             sent_although_ignored: all.sent_although_ignored,
+            withheld: all.withheld,
             ..SelectedInputs::default()
         };
         for notice in all.notices {

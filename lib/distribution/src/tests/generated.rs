@@ -12,7 +12,7 @@ use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
 use super::*;
-use crate::places::{is_hidden, link_chain, top_level};
+use crate::places::link_chain;
 
 /// There are few names, so that paths often meet.
 const NAMES: [&str; 5] = ["a", "b", ".h", "out", "test"];
@@ -192,26 +192,19 @@ impl Sample {
                 typed_in: None,
             });
         }
-        // Don't mention hidden files: that makes the suite run locally, which the table of layouts already tests.
-        let is_hidden_file = |path: &PathBuf| {
-            link_chain(&root, path)
-                .iter()
-                .any(|step| step.ends_with(".h"))
-                && root.join(path).is_file()
+        // Don't mention hidden paths: that makes the suite run locally, which the table of layouts already tests.
+        let is_hidden = |path: &PathBuf| {
+            let chain = link_chain(&root, path);
+            chain.iter().flatten().any(|name| name == ".h")
         };
         let mut mentioned = Vec::from_iter(recipe.mentioned.iter().map(|at| at.get(&paths[1..])));
-        mentioned.retain(|path| {
-            !is_hidden(path)
-                && !path.ends_with(".h")
-                && !path.ends_with("js")
-                && !is_hidden_file(path)
-        });
+        mentioned.retain(|path| !path.ends_with("js") && !is_hidden(path));
         let suite = |(scope, named): &(InputScope, Vec<Index>)| PeerInputs {
             scope: *scope,
             named: named
                 .iter()
                 .map(|at| at.get(&paths).clone())
-                .filter(|path| !is_hidden_file(path))
+                .filter(|path| !is_hidden(path))
                 .collect(),
             mentions: mentioned
                 .iter()
@@ -290,7 +283,8 @@ impl Sample {
             .any(|ignored| place.starts_with(ignored))
     }
 
-    /// Whether the file at an absolute path is withheld from peers because it is hidden and untracked.
+    /// Whether the file at an absolute path is withheld from peers because it is untracked, and it or a
+    /// directory that is not around the engine is hidden.
     fn withholds(&self, file: &Path) -> bool {
         let real = file.real_path().unwrap();
         let mut inputs = self
@@ -298,7 +292,14 @@ impl Sample {
             .included
             .iter()
             .filter(|input| !self.is_root(input));
-        real.ends_with(".h")
+        let root = &self.project.root;
+        let is_around_engine = |dir: &Path| {
+            self.engine
+                .iter()
+                .any(|engine| root.join(engine).starts_with(dir))
+        };
+        let mut parts = real.ancestors().take_while(|part| part.starts_with(root));
+        parts.any(|part| part.file_name() == Some(".h".as_ref()) && !is_around_engine(part))
             && !self
                 .checkout
                 .tracked
@@ -332,10 +333,6 @@ impl Sample {
         parts.any(|(up, part)| {
             (up <= 1 || self.ignores(part)) && part != Path::new("") && place.starts_with(part)
         })
-    }
-
-    fn is_beside_engine(&self, place: &Path) -> bool {
-        self.engine.as_deref().and_then(top_level) == top_level(place)
     }
 
     /// Checks that a suite stays here for a reason that the reference gives.
@@ -380,10 +377,7 @@ impl Sample {
         }
         for file in files_in(root).iter().filter(|_| needs_project) {
             let place = file.strip_prefix(root).unwrap();
-            let is_in_project = !is_hidden(place)
-                || self.checkout.tracked.iter().any(|it| it == place)
-                || self.is_beside_engine(place);
-            if self.engine_names(place) || is_in_project && !self.ignores(place) {
+            if self.engine_names(place) || !self.ignores(place) {
                 assert!(
                     arrives(file),
                     "the project's {} is missing",
@@ -411,11 +405,6 @@ impl Sample {
             }
             let place = origin.strip_prefix(root).ok().filter(|_| needs_project);
             let place = place.unwrap_or_else(|| panic!("the unnamed {shown} arrives"));
-            let is_tracked = self.checkout.tracked.iter().any(|it| it == place);
-            assert!(
-                !is_hidden(place) || is_tracked || self.is_beside_engine(place),
-                "the hidden {shown} arrives"
-            );
             assert!(
                 !self.ignores(place) || self.engine_reaches(place),
                 "the ignored {shown} arrives"

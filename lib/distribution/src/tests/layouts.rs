@@ -46,7 +46,7 @@ const PLAIN: Layout = Layout {
 
 const LAYOUTS: &[Layout] = &[
     Layout {
-        name: "untracked hidden files at any depth, but not hidden directories below the top",
+        name: "untracked hidden files at any depth, apart from libtool's directory",
         script: "native build/js; files .env web/.env test/.env build/.env build/.libs/a build/.libs/.env; track web/.babelrc",
         adjust: |_, inputs| inputs.named.extend(["test".into()]),
         expected: &[
@@ -60,6 +60,77 @@ const LAYOUTS: &[Layout] = &[
             "not sends build/.libs/.env",
             "omits test/.env",
         ],
+        ..PLAIN
+    },
+    Layout {
+        name: "hidden and private directories at any depth, apart from what git tracks in them",
+        script: "native build/js; files deploy/.aws/sso/token test/keys/a build/.cache/a .github/new; ignore build
+            track web/.config/a .github/a data/a; files web/.config/b data/b; chmod 700 test/keys data; ln -s a data/link",
+        adjust: own_test_dir,
+        expected: &[
+            "sends web/.config/a",
+            "sends data/a",
+            "not sends deploy/.aws",
+            "not sends test/keys",
+            "not sends build/.cache",
+            "not sends web/.config/b",
+            "not sends data/b",
+            "withholds .github/new build/.cache data/b data/link deploy/.aws test/keys web/.config/b\n",
+        ],
+        ..PLAIN
+    },
+    Layout {
+        name: "the root, the suite's directory, the engine's, and those around them",
+        script: "native .out/.x64/js; files .out/.x64/data .out/lib/a .out/.env test/data; chmod 700 . test .out/.x64",
+        engines: &[".out/.x64/js"],
+        adjust: own_test_dir,
+        expected: &["sends .out/.x64/data", "sends .out/lib/a", "sends test/data", "withholds .out/.env\n"],
+    },
+    Layout {
+        name: "a selected test in a private directory",
+        script: "native build/js; files test/key; chmod 700 test",
+        expected: &["sends test/a.js", "withholds test/key\n"],
+        ..PLAIN
+    },
+    Layout {
+        name: "one input in a hidden directory",
+        script: "native build/js; files .aws/config .aws/credentials",
+        adjust: |project, _| project.included.push(project.root.join(".aws/config")),
+        expected: &["sends .aws/config", "withholds .aws/credentials\n"],
+        ..PLAIN
+    },
+    Layout {
+        name: "symlinks among the inputs, wherever they lead",
+        script: "native build/js; files data/a .in/a; ln -s ../data/a .in/link; ln -s . .self",
+        adjust: |project, _| project.included.extend([".in", ".self"].map(|it| project.root.join(it))),
+        expected: &["sends .in/link", "sends .self"],
+        ..PLAIN
+    },
+    Layout {
+        name: "the hidden directories of a package manager",
+        script: "native build/js; files node_modules/.pnpm/a/node_modules/.bin/a node_modules/.npmrc node_modules/a/.secrets/key",
+        expected: &["sends node_modules/.pnpm/a/node_modules/.bin/a", "withholds node_modules/.npmrc node_modules/a/.secrets\n"],
+        ..PLAIN
+    },
+    Layout {
+        name: "a mention of a hidden directory",
+        script: "native build/js; files web/.fixtures/a",
+        adjust: |_, inputs| inputs.mentions = ["--data=web/.fixtures".into()].into(),
+        expected: &["keeps build/js: PersonalFile"],
+        ..PLAIN
+    },
+    Layout {
+        name: "an ignored script in a hidden directory below the top",
+        script: "native build/js; files web/.output/cli.js web/.output/lib.js; ignore web/.output",
+        adjust: |_, inputs| start_with(inputs, "web/.output/cli.js"),
+        expected: &["sends web/.output/lib.js"],
+        ..PLAIN
+    },
+    Layout {
+        name: "an ignored script in a hidden directory at the top",
+        script: "native build/js; files .ci/run.sh .ci/key; ignore .ci",
+        adjust: |_, inputs| start_with(inputs, ".ci/run.sh"),
+        expected: &["keeps build/js: PersonalFile"],
         ..PLAIN
     },
     Layout {
@@ -124,13 +195,10 @@ const LAYOUTS: &[Layout] = &[
             echo '*' >test/gen/.gitignore; ignore build test/net/.env test/net/a.pem; echo test/gen >>../ignored",
         adjust: |_, inputs| inputs.named.extend(["test".into()]),
         expected: &[
-            "sends build/.config",
-            "sends build/sub/.config",
-            "sends test/gen/.config",
-            "not sends test/net/.env",
+            "withholds build/.config build/sub/.config test/gen/.config test/gen/.gitignore test/net/.env\n",
             "leaves test/net/a.pem",
-            "not leaves build",
-            "not leaves test/gen",
+            "leaves build",
+            "leaves test/gen",
         ],
         ..PLAIN
     },
@@ -613,9 +681,10 @@ const LAYOUTS: &[Layout] = &[
     Layout {
         name: "no repository",
         script: "native build/js; files build/lib/a build/.env web/a.pem web/ok.pem web/.babelrc test/.env; : >../no-git
-            private web/id; printf '%s\\n' build '*.pem' '!ok.pem' .env >.gitignore",
+            files .top/a web/.data/a web/keys/a; chmod 700 web/keys; private web/id; printf '%s\\n' build '*.pem' '!ok.pem' .env >.gitignore",
         adjust: |_, inputs| inputs.named.extend(["test".into()]),
-        expected: &["sends build/lib/a", "sends build/.env", "sends web/ok.pem", "sends web/.babelrc", "not sends web/a.pem", "not sends web/id", "not sends test/.env", "not notes"],
+        expected: &["sends build/lib/a", "sends web/ok.pem", "sends web/.babelrc", "sends web/.data/a", "not sends web/a.pem", "not notes",
+            "withholds .gitignore .top build/.env test/.env web/id web/keys\n"],
         ..PLAIN
     },
 ];
@@ -644,6 +713,12 @@ fn type_exclusion(project: &mut ProjectSettings, pattern: &str) {
         pattern: pattern.into(),
         typed_in: Some(project.root.join("web")),
     });
+}
+
+/// Makes `test` the suite's directory.
+fn own_test_dir(_: &mut ProjectSettings, inputs: &mut PeerInputs) {
+    inputs.named.insert("test".into());
+    inputs.suite_dirs.insert("test".into());
 }
 
 /// Gives all of the suite's programs the role of a setup command.
@@ -729,6 +804,8 @@ fn describe(layout: &Layout) -> Vec<String> {
     for place in &sent.sent_although_ignored {
         lines.push(format!("leaves {}", place.display()));
     }
+    let withheld = Vec::from_iter(sent.withheld.iter().map(|place| place.to_string_lossy()));
+    lines.push(format!("withholds {}\n", withheld.join(" ")));
     let output = std::fs::read_to_string(root.with_file_name("output")).unwrap_or_default();
     if let Some(hint) = sent.omitted.hint(&output) {
         let (_, names) = hint.lines().next().unwrap().split_once(": ").unwrap();

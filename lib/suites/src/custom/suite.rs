@@ -463,7 +463,7 @@ impl OpenSuite for Arc<CustomSuite> {
         // The root is never sent whole, so list its test files individually.
         let mut dirs = paths.clone();
         dirs.retain(|dir| dir.file_name().is_some());
-        let mut named_files = BTreeSet::new();
+        let mut referenced = BTreeSet::new();
         for test in self
             .listed
             .iter()
@@ -475,11 +475,10 @@ impl OpenSuite for Arc<CustomSuite> {
                     return Err(LocalOnlyReason::Argument(file.relative()));
                 };
                 if !dirs.iter().any(|dir| Path::new(&file).starts_with(dir)) {
-                    named_files.insert(PathBuf::from(file));
+                    referenced.insert(PathBuf::from(file));
                 }
             }
         }
-        paths.extend(named_files);
         self.check_portable(suite)?;
         let programs = self.programs();
         let engine = |program: &TestProgram| {
@@ -508,6 +507,7 @@ impl OpenSuite for Arc<CustomSuite> {
             .filter(exists);
         Ok(SuiteRequirements {
             paths,
+            referenced,
             declared: self.config.inputs.clone(),
             scope,
             engines: programs.iter().copied().chain(setups).map(engine).collect(),

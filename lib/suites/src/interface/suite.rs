@@ -408,7 +408,9 @@ pub struct SuiteRequirements {
     pub paths: Vec<PathBuf>,
     /// The subset of `paths` that comes from the suite's `inputs` setting.
     pub declared: Vec<PathBuf>,
-    /// What tests may read besides `paths`.
+    /// Further paths that the commands of single tests refer to. Unlike `paths`, they are not the suite's own.
+    pub referenced: BTreeSet<PathBuf>,
+    /// What tests may read besides those.
     pub scope: InputScope,
     /// The programs that tests run. Interpreters are not included: an interpreter is useless
     /// without its library, and a machine that has the library has the interpreter.

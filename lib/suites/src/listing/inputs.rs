@@ -22,6 +22,8 @@ pub struct PeerInputs {
     pub named: BTreeSet<PathBuf>,
     /// The subset of `named` that comes from the suites' `inputs` settings.
     pub declared: BTreeSet<PathBuf>,
+    /// The subset of `named` that are the suites' own directories.
+    pub suite_dirs: BTreeSet<PathBuf>,
     /// What tests may read besides those.
     pub scope: InputScope,
     /// The output directory, and the build directory if it is inside the root.
@@ -94,8 +96,11 @@ impl TestTree {
         }
         let build = run.build.dir.as_ref();
         let build = build.and_then(|dir| Some(dir.strip_prefix(root).ok()?.to_owned()));
+        let is_suite_dir =
+            |path: &&PathBuf| !needs.declared.contains(path) && root.join(path).is_dir();
         let mut inputs = PeerInputs {
-            named: BTreeSet::from_iter(needs.paths),
+            suite_dirs: needs.paths.iter().filter(is_suite_dir).cloned().collect(),
+            named: needs.paths.into_iter().chain(needs.referenced).collect(),
             declared: BTreeSet::from_iter(needs.declared),
             scope: needs.scope,
             outdirs: BTreeSet::from_iter(build.into_iter().chain([run.options.outdir().into()])),
@@ -178,6 +183,7 @@ impl PeerInputs {
         let Self {
             named,
             declared,
+            suite_dirs,
             scope,
             outdirs,
             mentions,
@@ -193,6 +199,7 @@ impl PeerInputs {
         } = other;
         self.named.extend(named);
         self.declared.extend(declared);
+        self.suite_dirs.extend(suite_dirs);
         self.scope = self.scope.max(scope);
         self.outdirs.extend(outdirs);
         self.mentions.extend(mentions);
