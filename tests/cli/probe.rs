@@ -61,6 +61,42 @@ fn an_unknown_shell_gets_the_verdicts_of_a_known_one_or_skips_with_a_reason() {
     assert!(compared > 20, "{}", ran.all());
 }
 
+#[test]
+fn the_harness_gets_its_own_file_only_if_no_check_gets_worse() {
+    for (script, has_own_file) in [
+        ("exec $JS \"$@\"", true),
+        // These ignore the second file, give it another global scope, and ignore its directive.
+        ("exec $JS \"$1\"", false),
+        ("for file; do $JS \"$file\" || exit; done", false),
+        ("cat \"$@\" > \"$0.$$.js\"; exec $JS \"$0.$$.js\"", false),
+    ] {
+        let tree = with_shell(checkout(), script);
+        assert_output(&tree.subcommand(&["host", "init", "./myjs"]), 0, &[]);
+        let host = fs::read_to_string(tree.path("host.toml")).unwrap();
+        let has_key = host.contains("omit-unneeded-harness = true");
+        assert_eq!(has_key, has_own_file, "{script}\n{host}");
+    }
+}
+
+#[test]
+fn a_separate_harness_keeps_line_numbers_and_only_affects_the_tests_that_need_it() {
+    let tree = with_shell(checkout(), "exec $JS \"$@\"");
+    let run = |matter: &str, code: &str| {
+        let file = "test/language/own.js";
+        tree.file(file, format!("/*---\n{matter}\n---*/\n{code}"));
+        tree.subcommand(&["--shell", "./myjs", file])
+    };
+    assert_output(&run("flags: [noStrict]", "null.x;"), 1, &[".js:4"]);
+
+    // A young engine may be unable to load the harness.
+    tree.file("harness/assert.js", "null.x;");
+    assert_output(&run("flags: [noStrict]", "var x;"), 1, &["1 failed"]);
+    assert_output(&run("flags: [raw]", "var x;"), 0, &["1 passed"]);
+    let early = "flags: [noStrict]\nnegative: {phase: parse, type: SyntaxError}";
+    assert_output(&run(early, "var = ;"), 0, &["1 passed"]);
+    assert_output(&run(early, "var x;"), 1, &["1 failed"]);
+}
+
 /// Throws a text, as a faulty engine might. A test that mentioned the error would be skipped.
 const THROWS_TEXT: &str = "throw 'TypeE' + 'rror: x';";
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flotilla_messages::judge::HarnessLoadMarker;
 use flotilla_messages::{
-    CommandArg, ErrorPhase, FileRecipe, Judge, OperatingSystem, ProcessSetup, TestCase, TestLabels,
+    CommandArg, FileRecipe, Judge, OperatingSystem, ProcessSetup, TestCase, TestLabels,
     UncaughtErrorFormat, WarmRunSpec,
 };
 use flotilla_os::{PathExt, ReadRoot};
@@ -241,7 +241,7 @@ impl Test262SourceInfo {
             return Ok(None);
         };
         let negative = self.matter.negative.as_ref();
-        let file = goal.file(negative.is_some_and(|negative| negative.phase == ErrorPhase::Parse));
+        let file = goal.file(self.matter.must_not_parse());
         let marks = self.marks(host, &goal, &file);
         let harness = self.harness()?;
         if !harness.is_empty() {
@@ -585,7 +585,7 @@ pub fn labels(name: &str, matter: &Frontmatter) -> TestLabels {
 mod tests {
     use std::assert_matches;
 
-    use flotilla_messages::{ExpectedError, RecipePart};
+    use flotilla_messages::{ErrorPhase, ExpectedError, RecipePart};
 
     use super::*;
 

@@ -73,7 +73,7 @@ const fn fails(title: &'static str, matter: &'static str, code: &'static str) ->
 }
 
 /// The files that stand in for a checkout during the checks.
-pub const FILES: [(&str, &str); 4] = [
+pub const FILES: [(&str, &str); 6] = [
     (
         "harness/assert.js",
         "function assert(holds) { if (holds !== true) throw new Test262Error('an assertion failed'); }",
@@ -87,6 +87,8 @@ pub const FILES: [(&str, &str); 4] = [
         "harness/doneprintHandle.js",
         "function $DONE(error) { print(error ? 'Test262:AsyncTestFailure:' + error : 'Test262:AsyncTestComplete'); }",
     ),
+    ("harness/lexical_FIXTURE.js", "let shared = 1;"),
+    ("harness/throws_FIXTURE.js", "null.property;"),
     ("test/one_FIXTURE.js", "export var one = 1, state = {};"),
 ];
 
@@ -191,6 +193,38 @@ pub const SHELL_LIMITS: [HostCheck; 4] = [GLOBAL_SCRIPT, STRICT_MODE, SYNTAX_ERR
 /// More of these, for an engine that [has promises](HAS_PROMISE).
 pub const PROMISE_LIMITS: [HostCheck; 2] = [PROMISE_JOBS, REJECTION];
 pub const HAS_PROMISE: HostCheck = passes("Promise", "", "Promise.resolve();");
+
+/// The checks whose results must not get worse if the harness and the test are separate files.
+pub const SEPARATE_HARNESS: &[HostCheck] = &[
+    SCRIPT,
+    FAILURE,
+    SYNTAX_ERROR,
+    HARNESS_ERROR,
+    ENGINE_ERROR,
+    THROWN_STRING,
+    RENAMED_ERROR,
+    GLOBAL_SCRIPT,
+    STRICT_MODE,
+    PROMISE_JOBS,
+    REJECTION,
+    DYNAMIC_IMPORT,
+    passes(
+        "sloppy mode",
+        "flags: [noStrict]",
+        "assert((function () { return this; })() === this);",
+    ),
+    passes(
+        "tests see the harness's lexical declarations",
+        "includes: [lexical_FIXTURE.js]",
+        "assert(shared === 1);",
+    ),
+    fails(
+        "an error in the harness fails its test",
+        "includes: [throws_FIXTURE.js]",
+        "assert(true);",
+    ),
+    passes("raw tests", "flags: [raw]", "var own = 1;"),
+];
 
 /// All checks except those of a [warm engine](WARM), the basic ones first.
 pub const ALL: &[HostCheck] = &[

@@ -44,6 +44,11 @@ impl Frontmatter {
         (negative.phase == ErrorPhase::Runtime).then_some(&negative.kind)
     }
 
+    /// Whether the test expects an error while it is parsed, so that none of it runs.
+    pub fn must_not_parse(&self) -> bool {
+        (self.negative.as_ref()).is_some_and(|negative| negative.phase == ErrorPhase::Parse)
+    }
+
     /// Whether an end mark is needed to show that the test ran to completion. A negative test ends
     /// with its error, an asynchronous test prints a completion message, and nothing may be added
     /// to a raw test.

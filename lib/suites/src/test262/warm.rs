@@ -54,6 +54,7 @@ impl WarmHostConfig {
             GoalInvocation::read_warm(&RawGoalInvocation {
                 args: section.args.clone(),
                 harness: section.harness.clone(),
+                omit_unneeded_harness: false,
                 file: file.clone(),
             })
         };

@@ -10,7 +10,7 @@ use flotilla_judge::HostPatternError;
 use flotilla_messages::judge::PhasePatterns;
 use flotilla_messages::text_file::decode_text;
 use flotilla_messages::{
-    CommandArg, ErrorPhase, OperatingSystem, ProcessSetup, SmokeTest, SmokeTestKind, TestProgram,
+    CommandArg, OperatingSystem, ProcessSetup, SmokeTest, SmokeTestKind, TestProgram,
     UncaughtErrorFormat,
 };
 use serde::Deserialize;
@@ -173,6 +173,8 @@ pub struct GoalInvocation {
     args: Vec<CommandArg>,
     harness: Option<Vec<HostTemplatePiece>>,
     file: Vec<HostTemplatePiece>,
+    /// Whether the harness file is empty for the tests that need no harness.
+    omits_unneeded_harness: bool,
     /// Whether the test's relative imports are resolved in the directory of the compiled file.
     pub imports_beside: bool,
 }
@@ -222,10 +224,12 @@ struct OlderRelease {
 }
 
 #[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct RawGoalInvocation {
     pub args: Vec<String>,
     pub harness: Option<String>,
+    #[serde(default)]
+    pub omit_unneeded_harness: bool,
     pub file: String,
 }
 
@@ -539,15 +543,23 @@ impl HostConfig {
                 _ => self.module.as_ref().map(Cow::Borrowed),
             };
         }
-        Some(match &self.raw {
-            _ if !matter.has_flag("raw") => Cow::Borrowed(&self.script),
+        let is_raw = matter.has_flag("raw");
+        let mut goal = match &self.raw {
+            _ if !is_raw => Cow::Borrowed(&self.script),
             Some(raw) => Cow::Borrowed(raw),
             None => Cow::Owned(GoalInvocation {
                 file: vec![HostTemplatePiece::Test],
                 imports_beside: true,
                 ..self.script.clone()
             }),
-        })
+        };
+        if goal.omits_unneeded_harness
+            && goal.harness.is_some()
+            && (is_raw || matter.must_not_parse())
+        {
+            goal.to_mut().harness = Some(Vec::new());
+        }
+        Some(goal)
     }
 
     /// Whether the shell's error output can reveal that a SyntaxError was thrown at runtime rather
@@ -598,10 +610,7 @@ impl HostConfig {
             |wanted: &[String], listed: &[String]| wanted.iter().any(|word| listed.contains(word));
         let mentions = |text: &String| memchr::memmem::find(source, text.as_bytes()).is_some();
         // A test that must fail to parse never runs, so it needs nothing from the host.
-        let runs = matter
-            .negative
-            .as_ref()
-            .is_none_or(|negative| negative.phase != ErrorPhase::Parse);
+        let runs = !matter.must_not_parse();
         let rule = self.skip.iter().find(|(_, rule)| {
             runs && (any(&rule.features, &matter.features) || rule.mentions.iter().any(mentions))
                 || any(&rule.flags, &matter.flags)
@@ -732,6 +741,7 @@ impl GoalInvocation {
             args,
             harness: file.harness.as_deref().map(self::pieces).transpose()?,
             file: pieces,
+            omits_unneeded_harness: file.omit_unneeded_harness,
             imports_beside,
         })
     }

@@ -2,7 +2,9 @@
 
 use flotilla_judge::judge;
 use flotilla_messages::judge::HarnessLoadMarker;
-use flotilla_messages::{CapturedStream, ExpectedError, Judge, ProcessExit, ProcessOutput};
+use flotilla_messages::{
+    CapturedStream, ErrorPhase, ExpectedError, Judge, ProcessExit, ProcessOutput,
+};
 
 use super::*;
 

@@ -51,6 +51,18 @@ const PRELUDES: [&str; 3] = [
     "var $262 = {};\n",
     "var $262 = {};\nfunction print(text) { console.log(text); }\n",
 ];
+/// The keys of `[script]` that every shell supports.
+const ONE_FILE: &str = r#"args = ["%{compiled}"]
+file = "%{strict}%{prelude}%{harness}%{test}"
+"#;
+/// The keys of `[script]` for a shell that runs several files in one global scope. Its messages then
+/// have the test's own line numbers, and its forks needn't evaluate the harness again.
+const TWO_FILES: &str = r#"args = ["%{compiled-harness}", "%{compiled}"]
+harness = "%{prelude}%{harness}"
+file = "%{strict}%{test}"
+# Raw tests, and those that must not parse, then don't depend on whether the engine can load the harness.
+omit-unneeded-harness = true
+"#;
 /// The subcommands that a shell may require before the file, as in `tjs run FILE`.
 const SUBCOMMANDS: [Option<&str>; 3] = [None, Some("run"), Some("exec")];
 /// Patterns for uncaught errors, strictest first: the name starts a line, follows the word
@@ -162,13 +174,15 @@ enum ProbeResult {
     Drafted(CandidateHost),
 }
 
-/// A candidate host for a shell that runs one file.
+/// A candidate host for a shell that no shipped host fits.
 #[derive(Clone, Debug, Default)]
 struct CandidateHost {
     /// The subcommand that precedes all other arguments, if the shell needs one.
     subcommand: Option<&'static str>,
     /// The script that runs before each test.
     prelude: &'static str,
+    /// Whether the harness is a file of its own.
+    has_harness_file: bool,
     /// The pattern for uncaught errors, without flags.
     error_pattern: String,
     /// Whether the shell aborts after an uncaught error.
@@ -213,6 +227,7 @@ impl CandidateHost {
                 None => String::new(),
             },
             prelude = self.prelude,
+            script = if self.has_harness_file { TWO_FILES } else { ONE_FILE },
             module = self.module.as_deref().unwrap_or(
                 "# The probe found no way to run modules. If the shell supports them, configure it like this:\n\
                  # [module]\n# args = [\"%{compiled}\", \"--module\", \"%{test}\"]\n# file = \"%{prelude}%{harness}\"\n"
@@ -487,6 +502,7 @@ impl ShellProbe {
         if draft.has("Promise") {
             self.add_rejection_pattern_if_needed(&mut draft)?;
         }
+        self.separate_harness_if_possible(&mut draft)?;
         if draft.has("Symbol") {
             self.choose_module_sections(&mut draft)?;
         }
@@ -679,6 +695,33 @@ impl ShellProbe {
         Ok(())
     }
 
+    /// Moves the harness to a file of its own, unless a check then fails that passes with one file.
+    ///
+    /// A crash or a hang only rules that form out, since the shell may take a second file for anything.
+    fn separate_harness_if_possible(&self, candidate: &mut CandidateHost) -> Result<(), HostError> {
+        let tried = CandidateHost {
+            has_harness_file: true,
+            ..candidate.clone()
+        };
+        let (one_file, two_files) = (candidate.host()?, tried.host()?);
+        if self.problem(&two_files, &checks::SCRIPT_END)?.is_some() {
+            return Ok(());
+        }
+        for check in checks::SEPARATE_HARNESS {
+            if self.problem(&two_files, check)?.is_some()
+                && self.problem(&one_file, check)?.is_none()
+            {
+                log::debug!(
+                    "with two files, the shell fails the check '{}'",
+                    check.title
+                );
+                return Ok(());
+            }
+        }
+        *candidate = tried;
+        Ok(())
+    }
+
     /// Adds the first way to run modules that works.
     fn choose_module_sections(&self, candidate: &mut CandidateHost) -> Result<(), HostError> {
         for section in module_sections() {
@@ -800,7 +843,7 @@ impl ShellProbe {
         check: &HostCheck,
     ) -> Result<Option<(Judge, ProcessOutput)>, HostError> {
         let (root, source) = self.write_check(host, check, "check")?;
-        // This fails only for includes, of which checks have none.
+        // This fails only for invalid includes, of which checks have none.
         let Ok(Some(invocation)) =
             source.invocation(host, source.matter.has_flag("onlyStrict"), &root)
         else {
