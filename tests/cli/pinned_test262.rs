@@ -220,7 +220,9 @@ fn an_unfinished_checkout_is_stale_until_a_fetch_finishes_it() {
         project.assert_fetches(2);
         // The disk filled up in the middle of one file, and left the next one empty.
         project.tree.file(journal, &project.commits[2]);
-        project.tree.file("test262/test/a/first.js", PASSES);
+        project
+            .tree
+            .file("test262/test/a/first.js", PASSES.trim_end());
         project.tree.file("test262/test/a/second.js", "");
         fs::remove_file(project.tree.path("test262/test/a/third.js")).unwrap();
         if !has_head {
@@ -255,13 +257,32 @@ fn recovery_keeps_the_files_that_the_user_has_shortened_or_edited() {
         .tree
         .file("test262/test/a/second.js", PASSES.trim_end());
     project.tree.file("test262/test/a/first.js", "mine");
+    project.tree.file("test262/harness/.env", "secret");
+    fs::remove_file(project.tree.path("test262/harness/doneprintHandle.js")).unwrap();
     assert_output(&project.run("--fetch"), 5, &["cannot fetch test262"]);
     assert_eq!(text(&project.tree, "test262/test/a/first.js"), "mine");
-    project.git("checkout HEAD test/a/first.js");
+    fs::remove_file(project.tree.path("test262/test/a/first.js")).unwrap();
     project.assert_fetches(2);
     assert_eq!(
-        text(&project.tree, "test262/test/a/second.js"),
-        PASSES.trim_end()
+        project.git("status --porcelain"),
+        "D harness/doneprintHandle.js\n M test/a/second.js\n?? harness/.env"
+    );
+}
+
+#[test]
+fn recovery_from_a_first_fetch_keeps_the_edits_that_followed_it() {
+    let project = PinnedProject::new(2);
+    project.assert_fetches(2);
+    (project.tree).file("test262/.git/flotilla-fetch", &project.commits[2]);
+    project.git("symbolic-ref HEAD refs/heads/unborn");
+    fs::remove_file(project.tree.path("test262/.git/index")).unwrap();
+    // One file has lost its last line, and the other has gained one.
+    project.tree.file("test262/test/a/first.js", PASSES);
+    (project.tree).file("test262/test/a/second.js", format!("{PASSES}// mine\n"));
+    project.assert_fetches(2);
+    assert_eq!(
+        project.git("status --porcelain"),
+        "M test/a/first.js\n M test/a/second.js"
     );
 }
 

@@ -9,7 +9,7 @@ use std::collections::HashSet;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 
 use flotilla_messages::ExitCode;
 use flotilla_os::files::remove_if_present;
@@ -24,6 +24,8 @@ use crate::request::RunRequest;
 
 /// The git ref that points to the last fetched commit, so that this commit is not mistaken for a local one.
 const FETCHED_REF: &str = "refs/flotilla/fetched";
+/// The size in bytes of which every file system's blocks are a multiple.
+const MIN_BLOCK_SIZE: usize = 512;
 /// Settings that keep git from starting a process which would outlive the fetch, and from running
 /// the user's global hooks, whose failure would leave a complete checkout marked as unfinished.
 const SETTINGS: [&str; 4] = [
@@ -255,53 +257,65 @@ impl LockedCheckout<'_> {
     ///
     /// Git sees the files that the interrupted checkout wrote as local changes, so they are staged first. Git
     /// then accepts the files that match `commit`, and still refuses to overwrite a file with other changes.
+    /// No other path is touched: staging an untracked secret would send it to peers.
     fn recover(&self, commit: &CommitHash, previous: Option<CommitHash>) -> Result<(), FetchError> {
         remove_if_present(&self.git_file("index.lock"))?;
         if self.has_local_commits(commit) {
             return Err(FetchError::LocalCommits(self.shown.clone()));
         }
-        self.remove_partial_files(commit, previous)?;
-        self.run(&["add", "--ignore-removal", "."])?;
-        self.check_out(commit)?;
-        // After a failed write, git may still have updated the index, and then takes the file for deleted.
-        self.run(&["checkout-index", "--all", "--quiet"])?;
-        self.finish(commit)
-    }
-
-    /// Removes the files that git had only begun to write when it was killed, or when the disk filled up.
-    ///
-    /// Such a file is a prefix of its version in `commit`. A file that is the same in the `previous`
-    /// commit was not being written, so the user must have shortened it.
-    fn remove_partial_files(
-        &self,
-        commit: &CommitHash,
-        previous: Option<CommitHash>,
-    ) -> Result<(), FetchError> {
         let tree =
             |commit: &CommitHash| self.output(&["ls-tree", "-r", "-l", "-z", commit.as_str()]);
         let previous = previous.as_ref().map(tree).transpose()?.unwrap_or_default();
         let unchanged = HashSet::<&[u8]>::from_iter(records(&previous));
         let pinned = tree(commit)?;
-        for record in records(&pinned).filter(|record| !unchanged.contains(record)) {
-            let Some(blob) = TreeBlob::parse(record) else {
-                continue;
-            };
+        let head = self.query(&["rev-parse", "--verify", "HEAD"]);
+        let has_moved =
+            (head.as_ref()).is_some_and(|it| it.starts_with(commit.as_str().as_bytes()));
+
+        let (mut entries, mut missing, mut present) = (Vec::new(), Vec::new(), Vec::new());
+        let changed = records(&pinned).filter(|record| !unchanged.contains(record));
+        for blob in changed.filter_map(TreeBlob::parse) {
             let file = self.dir.join(os_string(blob.path));
-            let is_short = |found: fs::Metadata| found.is_file() && found.len() < blob.size;
-            if !file.symlink_metadata().is_ok_and(is_short) {
-                continue;
+            if self.is_partial(&file, &blob)? {
+                fs::remove_file(&file)?;
             }
-            // A full disk leaves thousands of empty files, so don't start git for those.
-            let written = fs::read(&file)?;
-            if written.is_empty()
-                || self
-                    .output(&["cat-file", "blob", blob.id])?
-                    .starts_with(&written)
-            {
-                fs::remove_file(file)?;
+            match file.symlink_metadata() {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                    entries.push(blob.index_entry());
+                    missing.push(blob.path);
+                }
+                // Without an earlier version, any difference is the user's edit, which simply stays.
+                Ok(_) if head.is_none() => entries.push(blob.index_entry()),
+                Ok(found) if !has_moved && !found.is_dir() => present.push(blob.path),
+                Ok(_) | Err(_) => {}
             }
         }
-        Ok(())
+        self.feed(&["update-index", "-z", "--index-info"], &entries)?;
+        self.feed(
+            &["update-index", "--add", "--replace", "-z", "--stdin"],
+            &present,
+        )?;
+        self.check_out(commit)?;
+        self.feed(&["checkout-index", "--index", "-z", "--stdin"], &missing)?;
+        self.finish(commit)
+    }
+
+    /// Whether git had only begun to write `blob` to `file` when it was killed, or when the disk filled up.
+    fn is_partial(&self, file: &Path, blob: &TreeBlob<'_>) -> Result<bool, FetchError> {
+        let is_short = |found: fs::Metadata| found.is_file() && found.len() < blob.size;
+        if !file.symlink_metadata().is_ok_and(is_short) {
+            return Ok(false);
+        }
+        let written = fs::read(file)?;
+        // A failed write stops between two blocks, whereas a user deletes the last lines.
+        let may_be_edited =
+            written.ends_with(b"\n") && !written.len().is_multiple_of(MIN_BLOCK_SIZE);
+        // A full disk leaves thousands of empty files, so don't start git for those.
+        Ok(written.is_empty()
+            || !may_be_edited
+                && self
+                    .output(&["cat-file", "blob", blob.id])?
+                    .starts_with(&written))
     }
 
     fn git_file(&self, name: &str) -> PathBuf {
@@ -316,11 +330,19 @@ impl LockedCheckout<'_> {
         command
             .stdin(self.lock.file().try_clone()?)
             .stdout(io::stderr());
-        if command.status().map_err(FetchError::Start)?.success() {
-            Ok(())
-        } else {
-            Err(FetchError::Git(args.join(" ")))
-        }
+        check_status(command.status().map_err(FetchError::Start)?, args)
+    }
+
+    /// Runs git with these records on its standard input, each followed by a null byte.
+    fn feed(&self, args: &[&str], records: &[impl AsRef<[u8]>]) -> Result<(), FetchError> {
+        let mut command = self.command(args);
+        command.stdin(Stdio::piped()).stdout(io::stderr());
+        let mut git = command.spawn().map_err(FetchError::Start)?;
+        let input = records.iter().flat_map(|record| [record.as_ref(), b"\0"]);
+        let input = Vec::from_iter(input).concat();
+        // A write only fails if git has exited, which its status then explains.
+        let _ = git.stdin.take().map(|mut pipe| pipe.write_all(&input));
+        check_status(git.wait()?, args)
     }
 
     /// Returns what git prints, or `None` if it fails.
@@ -359,8 +381,18 @@ impl LockedCheckout<'_> {
     }
 }
 
+/// Turns the failure of the git command with these arguments into an error.
+fn check_status(status: ExitStatus, args: &[&str]) -> Result<(), FetchError> {
+    if status.success() {
+        Ok(())
+    } else {
+        Err(FetchError::Git(args.join(" ")))
+    }
+}
+
 /// A file in the output of `git ls-tree -l`.
 struct TreeBlob<'a> {
+    mode: &'a str,
     id: &'a str,
     size: u64,
     path: &'a [u8],
@@ -372,9 +404,15 @@ impl<'a> TreeBlob<'a> {
         let mut parts = record.splitn(2, |byte| *byte == b'\t');
         let mut fields = str::from_utf8(parts.next()?).ok()?.split_whitespace();
         Some(Self {
-            id: fields.nth(2)?,
+            mode: fields.next()?,
+            id: fields.nth(1)?,
             size: fields.next()?.parse().ok()?,
             path: parts.next()?,
         })
+    }
+
+    /// Returns the file's record for `git update-index --index-info`.
+    fn index_entry(&self) -> Vec<u8> {
+        [format!("{} {}\t", self.mode, self.id).as_bytes(), self.path].concat()
     }
 }
