@@ -12,7 +12,7 @@ use crate::engine_directory::{intermediates, program_places};
 use crate::git_status::{GitAnswer, GitStatus, GitStatuses};
 use crate::mentions::mentioned_places;
 use crate::notice::UserNotice;
-use crate::personal::PersonalRule;
+use crate::personal::{PersonalRule, is_hidden};
 use crate::places::{
     children, has_hidden_name, is_never_sent, is_part_of, is_within, link_chain, parts_without,
     real_place, top_level,
@@ -237,7 +237,7 @@ impl ProjectFileLister<'_> {
             let Some(dir) = top_level(&place).filter(|dir| !root.join(dir).is_symlink()) else {
                 continue;
             };
-            if is_engine && has_hidden_name(&dir) && !contents.named.contains(&dir) {
+            if is_engine && is_hidden(root, &dir) && !contents.named.contains(&dir) {
                 report
                     .notices
                     .insert(UserNotice::HiddenDirectory(dir.clone()));

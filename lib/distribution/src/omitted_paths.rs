@@ -10,7 +10,7 @@ use crate::mentions::SEPARATORS;
 use crate::notice::toml_string;
 use crate::outside_files::shown;
 use crate::personal::{PersonalKind, PersonalRule};
-use crate::places::{has_hidden_name, is_within, typed_children};
+use crate::places::{has_any_of, has_hidden_name, is_within, typed_children};
 
 /// The maximum number of omitted paths that a hint lists. An in-tree build can have hundreds of ignored files.
 const MAX_NAMED: usize = 8;
@@ -71,7 +71,9 @@ impl OmittedPaths {
             names.push(shown(place));
             // Users paste the suggested `inputs` line, so only suggest directories and the files that a failure
             // mentions, and nothing hidden or private. Other files are more likely to be secret keys.
+            // If a failure mentions files, unrelated directories would only distract from them.
             if kind <= OmittedKind::Directory
+                && (in_output.is_empty() || has_any_of(place, &in_output))
                 && self.rule.personal_part(place).is_none()
                 && !self.has_private_entry(place)
             {

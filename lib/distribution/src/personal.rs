@@ -69,17 +69,12 @@ impl PersonalRule {
         let path = self.root.join(place);
         // A symlink's target in the project is sent or withheld separately.
         let is_inner_link = || path.is_symlink() && real_place(&self.root, place).is_some();
-        // Libtool and package managers keep programs and libraries in hidden directories.
-        let is_of_tool = || {
-            (place.ends_with(".libs") || place.with_file_name("").ends_with("node_modules"))
-                && path.is_dir()
-        };
         if self.exempt.contains(place) {
             None
         } else if self.is_mode_deliberate && is_owners_alone(&path) && !is_inner_link() {
             Some(PersonalKind::Private)
         } else {
-            (has_hidden_name(place) && !is_of_tool()).then_some(PersonalKind::Hidden)
+            is_hidden(&self.root, place).then_some(PersonalKind::Hidden)
         }
     }
 
@@ -89,6 +84,14 @@ impl PersonalRule {
         let personal = parts.filter_map(|part| Some((part.into(), self.kind_of(part)?)));
         personal.last()
     }
+}
+
+/// Whether an entry is hidden by its name. The directories in which libtool and package managers
+/// keep programs and libraries are not.
+pub fn is_hidden(root: &Path, place: &Path) -> bool {
+    let is_of_tool =
+        || place.ends_with(".libs") || place.with_file_name("").ends_with("node_modules");
+    has_hidden_name(place) && !(is_of_tool() && root.join(place).is_dir())
 }
 
 /// Whether the mode of an absolute path lets only its owner read it.

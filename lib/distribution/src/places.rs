@@ -66,7 +66,7 @@ pub fn is_part_of(root: &Path, place: &Path, named: &BTreeSet<PathBuf>) -> bool 
 }
 
 /// Whether one of `places` is `dir`, or is below it.
-fn has_any_of(dir: &Path, places: &BTreeSet<PathBuf>) -> bool {
+pub fn has_any_of(dir: &Path, places: &BTreeSet<PathBuf>) -> bool {
     // Paths are sorted by components, so everything in a directory comes right after it.
     let mut following = places.range::<Path, _>((Bound::Included(dir), Bound::Unbounded));
     following.next().is_some_and(|next| next.starts_with(dir))

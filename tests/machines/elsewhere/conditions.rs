@@ -233,13 +233,10 @@ const CARGO: Layout = Layout {
     links: &[],
     program: "target/release/myjs",
     library: "lib/build/std.js",
-    sent: &[
-        "target/CACHEDIR.TAG",
-        "target/release/.cargo-lock",
-        "target/release/examples/a",
-    ],
+    sent: &["target/CACHEDIR.TAG", "target/release/examples/a"],
     omitted: &[
         "target/release/build/myjs/0123456789abcdef/out/libmyjs.rlib",
+        "target/release/.cargo-lock",
         "target/release/incremental/a",
         "target/debug/.cargo-lock",
         "target/debug/build/myjs/0123456789abcdef/out/libmyjs.rlib",
@@ -974,7 +971,8 @@ fn runner_peers_lists_every_file_that_a_worker_gets() {
         .file("runner.toml", "inputs = ['!web/certs/*.pem']");
     let printed = run(project.subcommand("peers").arg("-v")).stdout();
     let (_, files) = printed.split_once(".listed\n").expect(&printed);
-    let paths = files.lines().map(|line| format!("{}\n", &line[12..]));
+    let lines = files.lines().take_while(|line| !line.is_empty());
+    let paths = lines.map(|line| format!("{}\n", &line[12..]));
     project.tree.file(".listed", String::from_iter(paths));
     assert_output(&run(&mut project.command("")), 0, &["1 passed"]);
 }

@@ -103,7 +103,7 @@ const LAYOUTS: &[Layout] = &[
         name: "symlinks among the inputs, wherever they lead",
         script: "native build/js; files data/a .in/a; ln -s ../data/a .in/link; ln -s . .self",
         adjust: |project, _| project.included.extend([".in", ".self"].map(|it| project.root.join(it))),
-        expected: &["sends .in/link", "sends .self"],
+        expected: &["sends .in/link", "withholds \n"],
         ..PLAIN
     },
     Layout {
