@@ -56,11 +56,6 @@ impl ProcessMemory {
         found
     }
 
-    /// Returns the path of the program that the process runs, if it can be read.
-    pub(crate) fn program(&self) -> Option<PathBuf> {
-        fs::read_link(self.thread_dir.join("exe")).ok()
-    }
-
     /// Returns the bytes with each shared page divided among its users (PSS).
     fn proportional_bytes(&self) -> u64 {
         match sum(&self.thread_dir.join("smaps_rollup"), &["Pss:", "SwapPss:"]) {

@@ -57,10 +57,11 @@ impl MemoryWatch {
             MemoryLimit::Descendants(bytes) => {
                 // Until a child of the debugger has started the test's program, it is a copy of the
                 // debugger and reports the debugger's memory. On a busy machine, that can last a while.
+                let program = |it: &ProcessMemory| it.thread_dir.join("exe").read_link().ok();
                 let debugger = processes.iter().find(|process| process.pid == leader);
-                let debugger = debugger.and_then(ProcessMemory::program);
+                let debugger = debugger.and_then(program);
                 processes.retain(|process| {
-                    process.pid != leader && (debugger.is_none() || process.program() != debugger)
+                    process.pid != leader && (debugger.is_none() || program(process) != debugger)
                 });
                 bytes
             }
