@@ -43,7 +43,7 @@ pub struct WorkPacket {
     pub root: Digest,
     /// The path of the client's root, which replaces the workspace's path in the output of tests.
     pub client_root: String,
-    /// The same directory as the client's shell spells it, if that path has symlinks.
+    /// The client's root as its `$PWD` spells it, if that path has symlinks.
     pub logical_root: Option<String>,
     /// The engine that runs the tests.
     pub engine: EngineSpec,

@@ -16,10 +16,10 @@ const READABLE_BY_OTHERS: u32 = 0o044;
 /// Why an entry is personal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PersonalKind {
-    /// Only its owner can read it, as with keys and core dumps.
+    /// Only the entry's owner can read it, as with keys and core dumps.
     #[error("readable only by its owner")]
     Private,
-    /// Its name starts with a dot.
+    /// The entry's name starts with a dot.
     #[error("hidden")]
     Hidden,
 }

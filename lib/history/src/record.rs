@@ -44,7 +44,7 @@ pub struct OrdinaryRun {
     pub command: String,
     /// The working directory for `command`.
     pub dir: String,
-    /// What `command` asks for, apart from the engine and the options that only affect speed or
+    /// The arguments of `command`, apart from the engine and the options that only affect speed or
     /// machines. Only meant for comparison.
     pub request: String,
     /// The engine and the build that the run tested. Only meant for comparison.

@@ -163,14 +163,17 @@ pub(crate) fn ordinary_run(descriptions: &[TreeDescription], request: &RunReques
 
 /// Returns the options that select these builds and their engine.
 fn engine_options(descriptions: &[TreeDescription], request: &RunRequest) -> NonDefaultOptions {
-    let selections = || descriptions.iter().map(|tree| &tree.selection);
-    let outdirs = selections()
-        .filter_map(|selection| selection.outdir.as_deref())
+    let outdirs = descriptions
+        .iter()
+        .filter_map(|tree| tree.selection.outdir.as_deref())
         .map(|dir| dir.trim_prefix(&request.test_target.root).to_string_lossy());
     let mut outdirs = Vec::from_iter(outdirs);
     outdirs.dedup();
     // Several builds can't share one engine, so each uses the one in its directory.
-    let only = selections().next().filter(|_| descriptions.len() == 1);
+    let only = match descriptions {
+        [tree] => Some(&tree.selection),
+        _ => None,
+    };
     let builds = BuildOptions {
         shell: only.and_then(|only| match &only.shell {
             ShellChoice::FromTree => None,

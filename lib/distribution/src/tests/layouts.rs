@@ -102,7 +102,10 @@ const LAYOUTS: &[Layout] = &[
     Layout {
         name: "symlinks among the inputs, wherever they lead",
         script: "native build/js; files data/a .in/a; ln -s ../data/a .in/link; ln -s . .self",
-        adjust: |project, _| project.included.extend([".in", ".self"].map(|it| project.root.join(it))),
+        adjust: |project, _| {
+            project.included.push(project.root.join(".in"));
+            project.included.push(project.root.join(".self"));
+        },
         expected: &["sends .in/link", "withholds \n"],
         ..PLAIN
     },

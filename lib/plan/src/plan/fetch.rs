@@ -161,7 +161,7 @@ impl LockedCheckout<'_> {
         if let Some(interrupted) = commits.next() {
             self.recover(&interrupted, commits.next())?;
         }
-        // What is left is a journal that could not be written whole, so its checkout never began.
+        // A journal that is still not empty was only partly written, so its checkout never began.
         self.lock.file().set_len(0)?;
         let is_new = self
             .query(&["rev-list", "-1", "--all"])
@@ -269,8 +269,7 @@ impl LockedCheckout<'_> {
         let unchanged = HashSet::<&[u8]>::from_iter(records(&previous));
         let pinned = tree(commit)?;
         let head = self.query(&["rev-parse", "--verify", "HEAD"]);
-        let has_moved =
-            (head.as_ref()).is_some_and(|it| it.starts_with(commit.as_str().as_bytes()));
+        let has_moved = head.as_deref().map(<[u8]>::trim_ascii) == Some(commit.as_str().as_bytes());
 
         let (mut entries, mut missing, mut present) = (Vec::new(), Vec::new(), Vec::new());
         let changed = records(&pinned).filter(|record| !unchanged.contains(record));
@@ -307,15 +306,16 @@ impl LockedCheckout<'_> {
             return Ok(false);
         }
         let written = fs::read(file)?;
-        // A failed write stops between two blocks, whereas a user deletes the last lines.
-        let may_be_edited =
-            written.ends_with(b"\n") && !written.len().is_multiple_of(MIN_BLOCK_SIZE);
         // A full disk leaves thousands of empty files, so don't start git for those.
-        Ok(written.is_empty()
-            || !may_be_edited
-                && self
-                    .output(&["cat-file", "blob", blob.id])?
-                    .starts_with(&written))
+        if written.is_empty() {
+            return Ok(true);
+        }
+        // A failed write stops between two blocks, whereas a user deletes the last lines.
+        if written.ends_with(b"\n") && !written.len().is_multiple_of(MIN_BLOCK_SIZE) {
+            return Ok(false);
+        }
+        let whole = self.output(&["cat-file", "blob", blob.id])?;
+        Ok(whole.starts_with(&written))
     }
 
     fn git_file(&self, name: &str) -> PathBuf {

@@ -47,7 +47,10 @@ impl BuildUnderTest {
             TestProgram::Shell(path) => ShellChoice::Path(self.root.join(path.relative())),
         };
         let is_selected = self.chosen_dir.is_some() || self.program_dir.is_some();
-        let dir = self.dir.clone().filter(|_| is_selected || uses_dir());
+        let dir = match &self.dir {
+            Some(dir) if is_selected || uses_dir() => Some(dir.clone()),
+            _ => None,
+        };
         let (outdir, shell_dir) = match self.shell_dir {
             Some(_) => (None, dir),
             None => (dir, None),

@@ -535,9 +535,10 @@ impl PreparedTest for PreparedCustomTest {
             1.0
         };
         let timeout_factor = config.timeout_factor * slow_factor;
-        let default_timeout = start
-            .default_timeout
-            .filter(|_| context.run.options.timeout.is_none());
+        let default_timeout = match context.run.options.timeout {
+            Some(_) => None,
+            None => start.default_timeout,
+        };
         let suite_timeout = config
             .timeout
             .or(default_timeout)
