@@ -8,8 +8,8 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use support::{Fixture, Ran, assert_output, quoted_runner, runner_path};
 
-/// `build` has the engine and `test/s` the tests. Git ignores `build` and `generated` as a whole. Only
-/// the owner can read a directory called `keys`.
+/// `build` has the engine and `test/s` the tests. Git ignores `build` and `generated` as a whole.
+/// Only the owner can read a directory called `keys`.
 const DIRS: [&str; 19] = [
     "",
     "src/",

@@ -45,10 +45,11 @@ pub struct ShipmentContents {
     pub listed: BTreeSet<PathBuf>,
     /// The build index and the name of each suite.
     pub suites: Vec<(u32, String)>,
-    /// The real paths of the entries of `inputs`, and the symlinks on the way. Hidden and private files at or below these paths are sent too.
+    /// The real paths of the entries of `inputs`, and the symlinks on the way. Hidden and private
+    /// files at or below these paths are sent too.
     pub declared: BTreeSet<PathBuf>,
-    /// The paths that one suite refers to, and that may be withheld, each with the personal entry that it is
-    /// in. The suite can only run on peers if they are all sent.
+    /// The paths that one suite refers to, and that may be withheld, each with the personal entry
+    /// that it is in. The suite can only run on peers if they are all sent.
     pub doubtful: BTreeMap<PathBuf, (PathBuf, PersonalKind)>,
     /// Every file, symlink and directory that is sent. Empty until the project has been listed.
     pub files: HashSet<PathBuf>,
@@ -122,7 +123,8 @@ impl ShipmentContents {
         contents
     }
 
-    /// Adds the paths in the suite's arguments and variables to `listed`, if the whole project is sent.
+    /// Adds the paths in the suite's arguments and variables to `listed`, if the whole project is
+    /// sent.
     ///
     /// They don't go into `named`, because some are outputs that may be deleted before they are read. Returns the
     /// mentioned paths that tests may need on peers.

@@ -148,10 +148,11 @@ impl DistributionPlan {
         }
     }
 
-    /// Moves the suites that refer to a withheld path from `suites` to `local_suites`. We can't simply
-    /// send that path: it may be a secret, or a script that loads other unsent files.
+    /// Moves the suites that refer to a withheld path from `suites` to `local_suites`. We can't
+    /// simply send that path: it may be a secret, or a script that loads other unsent files.
     ///
-    /// Listing the project is slow, so it is skipped unless a suite refers to a hidden or private path.
+    /// Listing the project is slow, so it is skipped unless a suite refers to a hidden or private
+    /// path.
     fn keep_incomplete_suites_here(
         &mut self,
         lister: ProjectFileLister<'_>,

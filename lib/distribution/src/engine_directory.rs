@@ -31,8 +31,9 @@ const BUILD_FILES: [&str; 3] = ["CMakeCache.txt", "build.ninja", "config.status"
 /// before 1.100 have `deps` and `.fingerprint`.
 const CARGO_DIRECTORIES: [&str; 4] = ["deps", "build", "incremental", ".fingerprint"];
 
-/// Returns the root-relative paths of the project's programs and of the symlinks to them, each with whether it is
-/// treated as an engine. A setup program is only treated as one if it is in a Python virtual environment.
+/// Returns the root-relative paths of the project's programs and of the symlinks to them, each with
+/// whether it is treated as an engine. A setup program is only treated as one if it is in a Python
+/// virtual environment.
 pub fn program_places(root: &Path, inputs: &PeerInputs) -> impl Iterator<Item = (PathBuf, bool)> {
     let inside = inputs.programs.iter();
     let inside =

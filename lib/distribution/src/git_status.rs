@@ -109,12 +109,12 @@ impl<'a> GitStatuses<'a> {
         })
     }
 
-    /// Whether a pattern covers all of an ignored directory, as is usual for a build. It is not enough
-    /// that each current file is ignored, since the only one may be an ignored secret.
+    /// Whether a pattern covers all of an ignored directory, as is usual for a build. It is not
+    /// enough that each current file is ignored, since the only one may be an ignored secret.
     pub fn is_wholly_ignored(&mut self, dir: &Path) -> bool {
         let tree = self.directory(dir.parent().unwrap_or(dir)).tree;
-        // A build directory may ignore itself with its own `.gitignore` containing `*`. That pattern
-        // doesn't match the directory, so test an arbitrary file name inside it.
+        // A build directory may ignore itself with its own `.gitignore` containing `*`. That
+        // pattern doesn't match the directory, so test an arbitrary file name inside it.
         self.trees[tree].matches(&dir.join("any-file"), false)
     }
 

@@ -2,7 +2,8 @@
 //!
 //! [`DistributionPlan::new`] takes a [`ProjectSettings`] and the needs of its [`CandidateSuite`]s, and decides which
 //! suites may run on peers. [`DistributionPlan::shipments`] selects their files, once a run needs peers. Both read the
-//! disk and query git through [`CheckoutQueries`], but print nothing. Each module implements one rule:
+//! disk and query git through [`CheckoutQueries`], but print nothing. Each module implements one
+//! rule:
 //!
 //! | Module | Decides |
 //! |---|---|

@@ -117,8 +117,8 @@ impl ProjectFileLister<'_> {
         if contents.extent != SendScope::Named || !found.withheld.is_empty() {
             report.notices.extend(failure.map(UserNotice::GitFailed));
         }
-        // Don't report the files that this run writes, such as its cache, or a directory as omitted if it
-        // contains only those and named files, which are sent.
+        // Don't report the files that this run writes, such as its cache, or a directory as omitted
+        // if it contains only those and named files, which are sent.
         let written = self.project.withheld.iter();
         let written = BTreeSet::from_iter(written.flat_map(|path| path.path_in(root)));
         report.withheld = self.settle_withheld(&mut found, &written);
@@ -165,8 +165,8 @@ impl ProjectFileLister<'_> {
         }
     }
 
-    /// Sends the withheld directories that lead to sent files. Returns the largest entries that remain
-    /// withheld as a whole, apart from the excluded and the `written` ones.
+    /// Sends the withheld directories that lead to sent files. Returns the largest entries that
+    /// remain withheld as a whole, apart from the excluded and the `written` ones.
     fn settle_withheld(
         self,
         found: &mut WalkedFiles,
@@ -298,7 +298,8 @@ fn node_sources(root: &Path, inputs: &PeerInputs) -> BTreeSet<PathBuf> {
 /// Returns the directories whose git-ignored files are sent too.
 ///
 /// An engine or a git-ignored script may load any file near it. So for each, this returns its parent directory and the
-/// outermost ignored directory that contains it. Exempts such a script from the `rule`, like an engine.
+/// outermost ignored directory that contains it. Exempts such a script from the `rule`, like an
+/// engine.
 fn program_dirs(
     root: &Path,
     contents: &ShipmentContents,

@@ -77,7 +77,8 @@ pub fn is_never_sent(place: &Path) -> bool {
     EXCLUDED.iter().any(|name| place.ends_with(name))
 }
 
-/// Returns the largest entries at or below `place` that contain none of `others`, and could be sent.
+/// Returns the largest entries at or below `place` that contain none of `others`, and could be
+/// sent.
 pub fn parts_without(root: &Path, place: &Path, others: &BTreeSet<PathBuf>) -> Vec<PathBuf> {
     if others.contains(place) || is_never_sent(place) {
         Vec::new()

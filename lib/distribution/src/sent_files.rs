@@ -64,9 +64,9 @@ impl FileWalk<'_> {
             let is_personal =
                 (kind.is_dir() || !is_tracked) && (in_personal || self.is_personal(&place));
             let is_withheld = is_personal && !is_tracked && !self.is_input(&path);
-            // The scan applies the exclusions to every entry. Checking directories here only saves time.
-            // A withheld directory is searched for nested repositories, except at the top, where
-            // directories such as `.cache` are huge, and not the project's.
+            // The scan applies the exclusions to every entry. Checking directories here only saves
+            // time. A withheld directory is searched for nested repositories, except at the top,
+            // where directories such as `.cache` are huge, and not the project's.
             if kind.is_dir()
                 && !is_excluded(&path, self.exclusions)
                 && !(is_withheld && top_level(&place).is_some_and(|top| self.is_personal(&top)))

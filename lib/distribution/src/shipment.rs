@@ -40,7 +40,8 @@ pub struct RunShipments {
     pub shipments: Vec<Shipment>,
     /// The paths that are not sent.
     pub omitted: OmittedPaths,
-    /// The places of the sent files that git ignores. A wholly ignored directory stands for its files.
+    /// The places of the sent files that git ignores. A wholly ignored directory stands for its
+    /// files.
     pub sent_although_ignored: BTreeSet<PathBuf>,
     /// The untracked files and directories that would be sent if they weren't hidden or private.
     pub withheld: BTreeSet<PathBuf>,

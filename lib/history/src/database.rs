@@ -157,8 +157,8 @@ impl Database {
     }
 
     /// Opens the file for reading. Neither the file nor its directory has to be writable, so an older
-    /// format is migrated in memory. Returns `None` if the file does not exist, has no tables yet, or
-    /// has a format before `oldest`.
+    /// format is migrated in memory. Returns `None` if the file does not exist, has no tables yet,
+    /// or has a format before `oldest`.
     pub fn open_for_reading(path: &Path, oldest: i32) -> Result<Option<Self>, DatabaseError> {
         let Some(mut database) = Self::open_existing(path)? else {
             return Ok(None);

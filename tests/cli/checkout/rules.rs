@@ -1,5 +1,5 @@
-//! Rules that changed after V8 13.8. Unless the query supplies its outcome, each applies if and only
-//! if the tree's upstream runner contains the corresponding code.
+//! Rules that changed after V8 13.8. Unless the query supplies its outcome, each applies if and
+//! only if the tree's upstream runner contains the corresponding code.
 //!
 //! These runs have no working Python, so the code snippets are never executed and need not be
 //! complete.

@@ -106,7 +106,8 @@ pub struct SelectedInputs {
     /// Notices about files that the user may not expect to be sent to peers. They are only reported
     /// once a transfer starts.
     pub transfer_notices: Vec<String>,
-    /// The files and whole directories that are sent although git ignores them, relative to the root.
+    /// The files and whole directories that are sent although git ignores them, relative to the
+    /// root.
     pub sent_although_ignored: BTreeSet<PathBuf>,
     /// The untracked files and directories that are not sent because they are hidden or private,
     /// relative to the root.

@@ -147,8 +147,8 @@ fn confine(setup: &JobSetup) -> Result<(), ConfineError> {
     Ok(())
 }
 
-/// Runs the job process until it exits, the job exceeds a limit, or [`EXIT_TIMEOUT`] has passed since
-/// the owner closed `orders`.
+/// Runs the job process until it exits, the job exceeds a limit, or [`EXIT_TIMEOUT`] has passed
+/// since the owner closed `orders`.
 fn supervise(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
     let _ = rustix::thread::set_name(SUPERVISOR_NAME);
     // Detach the job from the owner's terminal and signals.

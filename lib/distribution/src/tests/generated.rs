@@ -192,7 +192,8 @@ impl Sample {
                 typed_in: None,
             });
         }
-        // Don't mention hidden paths: that makes the suite run locally, which the table of layouts already tests.
+        // Don't mention hidden paths: that makes the suite run locally, which the table of layouts
+        // already tests.
         let is_hidden = |path: &PathBuf| {
             let chain = link_chain(&root, path);
             chain.iter().flatten().any(|name| name == ".h")
@@ -283,8 +284,8 @@ impl Sample {
             .any(|ignored| place.starts_with(ignored))
     }
 
-    /// Whether the file at an absolute path is withheld from peers because it is untracked, and it or a
-    /// directory that is not around the engine is hidden.
+    /// Whether the file at an absolute path is withheld from peers because it is untracked, and it
+    /// or a directory that is not around the engine is hidden.
     fn withholds(&self, file: &Path) -> bool {
         let real = file.real_path().unwrap();
         let mut inputs = self

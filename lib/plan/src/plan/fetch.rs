@@ -1,9 +1,9 @@
 //! `--fetch`: checks out the commit of test262 that the settings pin.
 //!
 //! The checkout is never forced, so git itself protects uncommitted changes. This module also protects local
-//! commits, and recovers from an interrupted checkout. For recovery, a *journal* file in `.git` contains
-//! the hashes of the target commit and of the previous one, if any, while git updates the working
-//! tree. It is empty otherwise, and is also the lock that serializes fetches.
+//! commits, and recovers from an interrupted checkout. For recovery, a *journal* file in `.git`
+//! contains the hashes of the target commit and of the previous one, if any, while git updates the
+//! working tree. It is empty otherwise, and is also the lock that serializes fetches.
 
 use std::collections::HashSet;
 use std::fs::{self, File};
@@ -283,7 +283,8 @@ impl LockedCheckout<'_> {
                     entries.push(blob.index_entry());
                     missing.push(blob.path);
                 }
-                // Without an earlier version, any difference is the user's edit, which simply stays.
+                // Without an earlier version, any difference is the user's edit, which simply
+                // stays.
                 Ok(_) if head.is_none() => entries.push(blob.index_entry()),
                 Ok(found) if !has_moved && !found.is_dir() => present.push(blob.path),
                 Ok(_) | Err(_) => {}
@@ -299,7 +300,8 @@ impl LockedCheckout<'_> {
         self.finish(commit)
     }
 
-    /// Whether git had only begun to write `blob` to `file` when it was killed, or when the disk filled up.
+    /// Whether git had only begun to write `blob` to `file` when it was killed, or when the disk
+    /// filled up.
     fn is_partial(&self, file: &Path, blob: &TreeBlob<'_>) -> Result<bool, FetchError> {
         let is_short = |found: fs::Metadata| found.is_file() && found.len() < blob.size;
         if !file.symlink_metadata().is_ok_and(is_short) {
@@ -372,7 +374,8 @@ impl LockedCheckout<'_> {
         );
         let mut command = Command::new(&git.argv[0]);
         command.args(&git.argv[1..]);
-        // Git 3.0 defaults to SHA-256. Unlike `git init --object-format`, this is harmless in old versions.
+        // Git 3.0 defaults to SHA-256. Unlike `git init --object-format`, this is harmless in old
+        // versions.
         command.env("GIT_DEFAULT_HASH", self.object_format);
         for name in git.unset_env {
             command.env_remove(name);
@@ -399,7 +402,8 @@ struct TreeBlob<'a> {
 }
 
 impl<'a> TreeBlob<'a> {
-    /// Parses `MODE TYPE ID SIZE`, a tab and the path. Returns `None` for a submodule, which has no size.
+    /// Parses `MODE TYPE ID SIZE`, a tab and the path. Returns `None` for a submodule, which has no
+    /// size.
     fn parse(record: &'a [u8]) -> Option<Self> {
         let mut parts = record.splitn(2, |byte| *byte == b'\t');
         let mut fields = str::from_utf8(parts.next()?).ok()?.split_whitespace();

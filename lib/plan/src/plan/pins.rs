@@ -52,8 +52,8 @@ pub enum StaleCheckout {
         /// Whether the checked-out commit is newer than the pinned one. Otherwise it may lack pinned tests.
         is_ahead: bool,
     },
-    /// `--fetch` was interrupted, has failed or is still running, so files may be missing, cut short
-    /// or from another commit.
+    /// `--fetch` was interrupted, has failed or is still running, so files may be missing, cut
+    /// short or from another commit.
     #[error("the checkout {name} is incomplete, because a fetch has not finished; pass --fetch")]
     Unfinished {
         /// The checkout's path in the repository.
@@ -178,8 +178,8 @@ pub fn stale_checkouts(tested: &TestedCommits, request: &RunRequest) -> Vec<Stal
     stale
 }
 
-/// Returns the commit whose files are in `dir`: its HEAD, or [`NULL_COMMIT`] if a fetch is unfinished.
-/// Returns `None` if `dir` is not the root of a repository.
+/// Returns the commit whose files are in `dir`: its HEAD, or [`NULL_COMMIT`] if a fetch is
+/// unfinished. Returns `None` if `dir` is not the root of a repository.
 pub(super) fn checked_out_commit(dir: &Path, request: &RunRequest) -> Option<String> {
     // An empty submodule, or a plain copy, would give the commit of the enclosing repository.
     if !is_repository(dir) {

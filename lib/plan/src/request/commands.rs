@@ -38,8 +38,8 @@ const PEER_LIMITS: [&str; 6] = [
     "network-min-seconds",
 ];
 
-/// The options that [`RunRequest::rerun_identity`] leaves out, besides those for machines. The first
-/// three name the engine, and the others only affect speed.
+/// The options that [`RunRequest::rerun_identity`] leaves out, besides those for machines. The
+/// first three name the engine, and the others only affect speed.
 const UNCOMPARED_OPTIONS: [&str; 6] = [
     "shell",
     "outdir",
@@ -84,8 +84,8 @@ impl RunRequest {
         }
     }
 
-    /// Returns the command that reruns the failed tests with the `engine` options, which replace any
-    /// that were typed for the same keys.
+    /// Returns the command that reruns the failed tests with the `engine` options, which replace
+    /// any that were typed for the same keys.
     pub fn rerun_command_with(&self, engine: NonDefaultOptions) -> String {
         let is_replaced = |option: &DeclaredOption| engine.0.iter().any(|(new, _)| new == option);
         let kept = self.origins.typed().only(|option| !is_replaced(option));

@@ -57,9 +57,10 @@ pub struct RedRun {
     pub elsewhere: BTreeSet<String>,
     /// The command that reruns these failures, for display only.
     pub command: String,
-    /// Whether the earlier run had the same engine and command as the request, apart from options for
-    /// speed and machines, so that suggesting `command` would not help. The request then reruns all these
-    /// failures with the current settings, and replaces the earlier run as the last run in the history.
+    /// Whether the earlier run had the same engine and command as the request, apart from options
+    /// for speed and machines, so that suggesting `command` would not help. The request then reruns
+    /// all these failures with the current settings, and replaces the earlier run as the last run
+    /// in the history.
     pub is_taken_over: bool,
 }
 

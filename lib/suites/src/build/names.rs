@@ -37,8 +37,8 @@ pub struct BuildSelection {
 }
 
 impl BuildUnderTest {
-    /// Returns the options that select this build. `uses_engine` and `uses_dir` say whether any suite
-    /// of the project may run the engine, and may use `{build}`.
+    /// Returns the options that select this build. `uses_engine` and `uses_dir` say whether any
+    /// suite of the project may run the engine, and may use `{build}`.
     pub fn selection(&self, uses_engine: bool, uses_dir: impl FnOnce() -> bool) -> BuildSelection {
         let shell = match self.identifying_engine(uses_engine) {
             _ if !uses_engine => ShellChoice::FromTree,

@@ -293,7 +293,8 @@ pub enum OpenError {
         dir: PathBuf,
         /// Whether the directory is listed in `.gitmodules`.
         is_submodule: bool,
-        /// The shell command that fetches the checkout, to be run in the root, unless `--fetch` can.
+        /// The shell command that fetches the checkout, to be run in the root, unless `--fetch`
+        /// can.
         command: Option<String>,
     },
     /// A plain list has conflict markers, or lines that contradict each other.

@@ -408,7 +408,8 @@ pub struct SuiteRequirements {
     pub paths: Vec<PathBuf>,
     /// The subset of `paths` that comes from the suite's `inputs` setting.
     pub declared: Vec<PathBuf>,
-    /// Further paths that the commands of single tests refer to. Unlike `paths`, they are not the suite's own.
+    /// Further paths that the commands of single tests refer to. Unlike `paths`, they are not the
+    /// suite's own.
     pub referenced: BTreeSet<PathBuf>,
     /// What tests may read besides those.
     pub scope: InputScope,

@@ -55,8 +55,8 @@ const PRELUDES: [&str; 3] = [
 const ONE_FILE: &str = r#"args = ["%{compiled}"]
 file = "%{strict}%{prelude}%{harness}%{test}"
 "#;
-/// The keys of `[script]` for a shell that runs several files in one global scope. Its messages then
-/// have the test's own line numbers, and its forks needn't evaluate the harness again.
+/// The keys of `[script]` for a shell that runs several files in one global scope. Its messages
+/// then have the test's own line numbers, and its forks needn't evaluate the harness again.
 const TWO_FILES: &str = r#"args = ["%{compiled-harness}", "%{compiled}"]
 harness = "%{prelude}%{harness}"
 file = "%{strict}%{test}"
@@ -697,7 +697,8 @@ impl ShellProbe {
 
     /// Moves the harness to a file of its own, unless a check then fails that passes with one file.
     ///
-    /// A crash or a hang only rules that form out, since the shell may take a second file for anything.
+    /// A crash or a hang only rules that form out, since the shell may take a second file for
+    /// anything.
     fn separate_harness_if_possible(&self, candidate: &mut CandidateHost) -> Result<(), HostError> {
         let tried = CandidateHost {
             has_harness_file: true,

@@ -1,12 +1,12 @@
 //! The rules of trees after V8 13.8.
 //!
 //! V8 has a new version every few weeks, so a rule that has changed since 13.8 is detected by
-//! searching the upstream runner for a code snippet. If the runner contains neither the new code nor
-//! the old, the new rule is assumed and results are flagged as possibly wrong.
+//! searching the upstream runner for a code snippet. If the runner contains neither the new code
+//! nor the old, the new rule is assumed and results are flagged as possibly wrong.
 //!
 //! Rules whose outcome the upstream query supplies, such as a test's flags and whether they
-//! contradict each other, are not detected. They only apply if the query fails, and results are then
-//! doubtful anyway.
+//! contradict each other, are not detected. They only apply if the query fails, and results are
+//! then doubtful anyway.
 
 use std::collections::BTreeMap;
 
@@ -48,8 +48,8 @@ pub fn rules(root: &ReadRoot) -> (V8Dialect, Vec<String>) {
     (rules, code.warnings)
 }
 
-/// Returns the rules of V8 13.8, with the values of [`NEWEST_VERIFIED`] for those that only apply if
-/// the query fails.
+/// Returns the rules of V8 13.8, with the values of [`NEWEST_VERIFIED`] for those that only apply
+/// if the query fails.
 fn fallback_rules() -> V8Dialect {
     let mut rules = V8Dialect {
         name: "V8 after 13.8",
