@@ -9,6 +9,7 @@ from pathlib import Path
 
 from engines import write_sample
 from everyday import everyday, history
+from forks import forks
 from local import RUN_ALL, SOME_FAIL, install_marking_engine, link_test262, on_tree, queried_copy, stub_build, until_marked, v8_name
 from measuring import Failed, Row, need, ratio, run, seconds
 from peers import Cluster, copy_data, first_sync, instant_tests, stub_tree
@@ -182,4 +183,4 @@ def small_run(options, work):
         yield side_by_side(options, "one test beside a copy of test262, with a peer", 51, commands.get)
 
 
-BENCHMARKS = [list_v8, list_test262, list_node, query, mjsunit, test262, everyday, history, warm, overhead, sync, small_run]
+BENCHMARKS = [list_v8, list_test262, list_node, query, mjsunit, test262, everyday, history, warm, forks, overhead, sync, small_run]

@@ -1,5 +1,5 @@
 # Checks that the packages install, that their programs need only /proc, /dev and /tmp, and that the workflows are valid.
-need_programs dpkg-deb npm bwrap
+need_programs dpkg-deb npm bwrap cc
 .ci/dist
 .ci/packages/test
 PATH=$PATH:$logs/actionlint/bin

@@ -30,6 +30,21 @@ pub struct ExecSettings {
     pub stacks: u32,
     /// The earlier build on which unexpected failures are also run.
     pub baseline: Option<Baseline>,
+    /// Which tests may be forked from an engine that has already started.
+    pub forks: ForkPolicy,
+}
+
+/// Which tests of test262 and of the built-in shell may be forked from a started engine.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ForkPolicy {
+    /// None, because of `--no-fork-server`.
+    Never,
+    /// Only those of the built-in shell, whose forks get new seeds. Forks of other engines share
+    /// their seeds and their address layout, so repeating a test in them could miss a rare failure.
+    BuiltinOnly,
+    /// All that are [eligible](crate::TestCase::is_forkable).
+    #[default]
+    All,
 }
 
 impl ExecSettings {
@@ -56,6 +71,7 @@ impl ExecSettings {
             stacks: self.stacks,
             // The baseline is on the client's machine, which reruns peers' failures itself.
             baseline: None,
+            forks: self.forks,
         }
     }
 }
@@ -70,6 +86,7 @@ impl Default for ExecSettings {
             max_heavy: 1,
             smoke_tests: Vec::new(),
             stacks: 0,
+            forks: ForkPolicy::default(),
             baseline: None,
         }
     }

@@ -81,7 +81,7 @@ pub use event::{
     ChangedInputs, Event, EventKind, OutputViewer, OverheadTimes, PeerRole, PeerRoleChange,
     Reporter, ResultSource, StandardStream, TestPlacement, TestReport,
 };
-pub use exec_settings::ExecSettings;
+pub use exec_settings::{ExecSettings, ForkPolicy};
 pub use failure::{FailureMatch, FailureSignature, FailureSymptoms};
 pub use failure_conditions::FailureConditions;
 pub use fingerprint::Fingerprint;

@@ -28,7 +28,7 @@ pub struct FileRecipe {
 }
 
 /// A part of a file.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum RecipePart {
     /// Literal text.
     Text(String),

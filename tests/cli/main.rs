@@ -24,6 +24,7 @@ mod console;
 mod costs;
 mod ctest;
 mod diff;
+mod engine_forks;
 mod expectations;
 mod failures;
 mod false_passes;

@@ -86,7 +86,12 @@ fn a_separate_harness_keeps_line_numbers_and_only_affects_the_tests_that_need_it
         tree.file(file, format!("/*---\n{matter}\n---*/\n{code}"));
         tree.subcommand(&["--shell", "./myjs", file])
     };
-    assert_output(&run("flags: [noStrict]", "null.x;"), 1, &[".js:4"]);
+    // The engine's own message must have the line, and not only the report that we derive from it.
+    let ran = run(
+        "flags: [noStrict]",
+        "print(/:(\\d+)/.exec(Error().stack)[1] + '!'); null.x;",
+    );
+    assert_output(&ran, 1, &[" 4!"]);
 
     // A young engine may be unable to load the harness.
     tree.file("harness/assert.js", "null.x;");
@@ -255,6 +260,22 @@ fn a_written_host_is_that_of_the_probe_and_can_be_checked() {
             "no   a failed assertion fails its test",
             "cannot be trusted",
         ],
+    );
+}
+
+#[test]
+fn host_check_says_why_tests_are_not_forked() {
+    let tree = with_shell(checkout(), "exec $JS \"$@\"");
+    let ran = tree.subcommand(&["host", "check", "./myjs"]);
+    let reason = if cfg!(feature = "portable") {
+        "forking needs Linux"
+    } else {
+        "the shell is a script"
+    };
+    assert_output(
+        &ran,
+        0,
+        &[&format!("Tests are not forked, because {reason}")],
     );
 }
 

@@ -186,7 +186,7 @@ pub fn main(
             let mut args = args::Args::default();
             args.settings.suites.host = host;
             args.settings.suites.wpt = wpt;
-            return check(engine.options(args, environment)?);
+            return check(engine.options(args, environment)?, environment);
         }
     }
     Ok(ExitCode::Success)
@@ -200,13 +200,14 @@ pub fn check_wpt(environment: &CallerEnvironment) -> Result<Vec<HostCheckResult>
     Ok(results)
 }
 
-fn check(options: TreeOptions) -> Result<ExitCode, CommandError> {
+fn check(options: TreeOptions, environment: &CallerEnvironment) -> Result<ExitCode, CommandError> {
     let mut results = Vec::new();
     // Skip the test262 checks for a project that only uses WPT.
-    if options.suites.wpt.is_none() || options.suites.test262.is_some() {
+    let uses_test262 = options.suites.wpt.is_none() || options.suites.test262.is_some();
+    if uses_test262 {
         results = ShellProbe::check_host(options.clone())?;
     }
-    results.extend(check_wpt_host(options)?);
+    results.extend(check_wpt_host(options.clone())?);
     print_results(&results)?;
     let failed = Vec::from_iter(results.iter().filter(|result| result.problem.is_some()));
     let working = results.len() - failed.len();
@@ -214,6 +215,12 @@ fn check(options: TreeOptions) -> Result<ExitCode, CommandError> {
     if failed.iter().any(|result| result.is_essential) {
         print("The results of this host cannot be trusted.\n")?;
         return Ok(ExitCode::Failed);
+    }
+    if uses_test262 {
+        match ShellProbe::fork_obstacle(options, environment.variables.to_vec())? {
+            None => print("In long runs, tests are forked from a started shell.\n")?,
+            Some(obstacle) => print(&format!("Tests are not forked, because {obstacle}.\n"))?,
+        }
     }
     Ok(ExitCode::Success)
 }

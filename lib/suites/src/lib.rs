@@ -95,7 +95,7 @@ pub use syntax::gitmodules::{GitmodulesEntry, read_gitmodules};
 pub use syntax::python::Diagnostic;
 pub use syntax::shlex::split as split_words;
 pub use test262::{
-    EcmaEdition, EditionHints, Frontmatter, HostCheckResult, HostConfig,
+    EcmaEdition, EditionHints, Frontmatter, HostCheckResult, HostConfig, HostForkObstacle,
     REPOSITORY as TEST262_REPOSITORY, SUITE as TEST262, ShellProbe, area,
     fetch_command as test262_fetch_command, frontmatter_cache_files, is_root as is_test262,
     proposed, submodule as test262_submodule,

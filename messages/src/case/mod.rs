@@ -36,7 +36,7 @@ pub struct CaseId(pub u64);
 pub struct LeaseId(pub u64);
 
 /// Which program runs the test.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum TestProgram {
     /// An engine's shell: a path below the root, or an absolute path on this machine.
     Shell(CommandArg),
@@ -204,6 +204,10 @@ pub struct TestCase {
     /// Whether the program has a [fork server](fork_server) that may run the test.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_fork_server: bool,
+    /// Whether the test may be forked from an engine that was paused when it first touched the
+    /// generated file. The command and the harness file must then be the same for many tests.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_forkable: bool,
     /// Non-default settings for the test's process.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub process: Option<Box<ProcessSetup>>,
@@ -508,7 +512,7 @@ pub fn normalize(path: &Path) -> PathBuf {
 }
 
 /// One argument. Paths stay relative until the machine that runs the test prepends its root.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum CommandArg {
     /// Passed unchanged, except that [`ROOT`] is replaced.
     Text(String),

@@ -202,6 +202,7 @@ mod tests {
             retires_engines: false,
             records_local_failures: false,
             has_fork_server: false,
+            is_forkable: false,
             passes_on_any_error: false,
             name: TestName {
                 suite: "test262".into(),

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The version of this build. Raise it whenever a message changes, even if a field is only added: a
 /// peer that ignores a field may pass a test that should fail.
-pub const PROTOCOL_VERSION: ProtocolVersion = ProtocolVersion(7);
+pub const PROTOCOL_VERSION: ProtocolVersion = ProtocolVersion(8);
 
 /// A version of the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -21,6 +21,7 @@ mod baseline;
 mod budget;
 mod client_paths;
 mod debugging;
+mod engine_servers;
 mod evidence;
 mod google_test_report;
 mod launch;

@@ -1,24 +1,22 @@
 //! Persistent processes, which avoid the cost of starting a process per test: the fork servers of the
-//! built-in shell and of V8's unit tests, and warm engines.
+//! built-in shell, of other engines and of V8's unit tests, and warm engines.
 //!
 //! If anything goes wrong with one, the test falls back to a new process.
 
-use std::ffi::OsString;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Mutex, MutexGuard};
 
-use flotilla_messages::{FileRecipe, TestCase, TestProgram};
-use flotilla_os::process::{
-    HAS_FORK_SERVER, LaunchSpec, PersistentProcess, ProcessLauncher, StopSwitch,
-};
+use flotilla_messages::FileRecipe;
+use flotilla_os::process::{LaunchSpec, PersistentProcess, ProcessLauncher, StopSwitch};
 
-/// The number of tests after which a fork server is replaced. The server cannot free what it has
-/// prepared, and each fork copies the page tables for all of it. A much lower limit would lose the
-/// gain by preparing the same harnesses repeatedly.
-pub(super) const FORKS_PER_SERVER: u32 = 256;
 /// If this many processes fail before any completes a test, no more of that kind are started.
 const MAX_FAILURES: u32 = 5;
+
+/// Identifies the command, the variables and the harness of a test. Tests with the same key can be
+/// forked from the same paused engine.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct ServerKey(pub(super) u64);
 
 /// A slot's persistent process, waiting for its next test.
 pub(super) struct SlotProcess {
@@ -28,6 +26,19 @@ pub(super) struct SlotProcess {
     /// The stderr of the first test with a sanitizer's report. ThreadSanitizer lets the engine
     /// continue, and only changes its exit code.
     pub(super) report: Vec<u8>,
+    /// Which tests a paused engine can run.
+    pub(super) key: Option<ServerKey>,
+}
+
+impl SlotProcess {
+    pub(super) fn new(process: PersistentProcess) -> Self {
+        Self {
+            process,
+            tests: Vec::new(),
+            report: Vec::new(),
+            key: None,
+        }
+    }
 }
 
 /// The persistent processes of one kind.
@@ -59,17 +70,13 @@ impl PersistentProcesses {
         }
         let acquired = match existing {
             Some(process) => Ok(process),
-            None => PersistentProcess::start(launcher, launch, switch).map(|process| SlotProcess {
-                report: Vec::new(),
-                process,
-                tests: Vec::new(),
-            }),
+            None => PersistentProcess::start(launcher, launch, switch).map(SlotProcess::new),
         };
         let result = match acquired {
             Ok(mut process) => {
                 let result = work(&mut process);
                 if result.is_ok() {
-                    self.idle().push((slot, process));
+                    self.put(slot, process);
                 }
                 Some(result)
             }
@@ -86,6 +93,11 @@ impl PersistentProcesses {
         result
     }
 
+    /// Keeps a process for a later test.
+    pub(super) fn put(&self, slot: usize, process: SlotProcess) {
+        self.idle().push((slot, process));
+    }
+
     /// Takes the process of a slot.
     pub(super) fn take(&self, slot: usize) -> Option<SlotProcess> {
         let mut idle = self.idle();
@@ -93,18 +105,20 @@ impl PersistentProcesses {
         Some(idle.remove(index).1)
     }
 
-    /// Takes an idle process that was started with `launch`, regardless of which slot last used it.
+    /// Takes an idle process that `fits` accepts, given the slot that last used it.
     ///
     /// If there is no match and at least `max_idle` processes are idle, kills the least recently used
     /// one to make room for a new process.
     pub(super) fn take_matching(
         &self,
-        launch: LaunchSpec<'_>,
+        fits: impl Fn(usize, &SlotProcess) -> bool,
         max_idle: usize,
     ) -> Option<SlotProcess> {
         let mut idle = self.idle();
-        let fits = |(_, other): &(usize, SlotProcess)| other.process.fits(launch, u32::MAX);
-        if let Some(index) = idle.iter().rposition(fits) {
+        if let Some(index) = idle
+            .iter()
+            .rposition(|(slot, process)| fits(*slot, process))
+        {
             return Some(idle.remove(index).1);
         }
         let evicted = (idle.len() >= max_idle).then(|| idle.remove(0));
@@ -132,14 +146,4 @@ impl PersistentProcesses {
     fn idle(&self) -> MutexGuard<'_, Vec<(usize, SlotProcess)>> {
         flotilla_os::lock(&self.idle)
     }
-}
-
-/// Whether forking is equivalent, for this test, to spawning `argv` as a new process.
-pub(super) fn can_fork(case: &TestCase, argv: &[OsString], builtin: &[OsString]) -> bool {
-    HAS_FORK_SERVER
-        && case.program == TestProgram::Builtin
-        && case.process.is_none()
-        && !builtin.is_empty()
-        && argv.starts_with(builtin)
-        && !argv.iter().any(|word| word.as_encoded_bytes().contains(&0))
 }

@@ -46,6 +46,8 @@ pub struct PoolSettings {
     pub smoke_test_failed: Arc<dyn Fn(SmokeTestFailure) + Send + Sync>,
     /// Displays test output live.
     pub viewer: Option<Arc<dyn OutputViewer>>,
+    /// Prints a detail that the user has asked for with `--verbose`.
+    pub verbose_notice: Option<fn(&str)>,
     /// The permits from this machine's daemon, if tests need them.
     pub permits: Option<Arc<DaemonPermits>>,
     /// Whether serial tests run in private network namespaces.
@@ -68,6 +70,7 @@ impl PoolSettings {
             unsent: None,
             smoke_test_failed: Arc::new(|_| ()),
             viewer: None,
+            verbose_notice: None,
             permits: None,
             isolates_serial: false,
             review: None,

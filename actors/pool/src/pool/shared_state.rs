@@ -10,6 +10,7 @@ use flotilla_messages::{Baseline, CaseId, TestCase, TestCaseProvider};
 use flotilla_os::process::{OrphanTracker, PausedProcess, StopSwitch, StopUrgency};
 
 use super::budget::UsageBudget;
+use super::engine_servers::EngineServers;
 use super::evidence::OomKillCounter;
 use super::persistent::PersistentProcesses;
 use super::prerequisites::{SetupCommands, SmokeTests};
@@ -29,6 +30,8 @@ pub struct SharedPoolState {
     pub(super) services: ServiceManager,
     /// The fork servers of the built-in shell.
     pub(super) fork_servers: PersistentProcesses,
+    /// The fork servers of other engines.
+    pub(super) engine_servers: EngineServers,
     /// The fork servers of V8's unit tests.
     pub(super) unit_test_servers: PersistentProcesses,
     /// The warm engines.
@@ -76,6 +79,7 @@ impl SharedPoolState {
             setup_commands: SetupCommands::default(),
             services: ServiceManager::default(),
             fork_servers: PersistentProcesses::default(),
+            engine_servers: EngineServers::default(),
             unit_test_servers: PersistentProcesses::default(),
             warm_engines: PersistentProcesses::default(),
             oom_kills: OomKillCounter::from_now(),
@@ -251,6 +255,7 @@ impl SharedPoolState {
     pub fn end_persistent_processes(&self) {
         self.services.stop_all();
         self.fork_servers.kill_all();
+        self.engine_servers.processes.kill_all();
         self.unit_test_servers.kill_all();
         self.warm_engines.kill_all();
     }

@@ -77,6 +77,8 @@ pub struct RunOptions {
     pub keys: KeyboardMode,
     /// Streams the output of local tests as it is printed.
     pub viewer: Option<Arc<dyn OutputViewer>>,
+    /// Whether to print how this machine starts tests.
+    pub is_verbose: bool,
     /// The engines that must not change during the run.
     pub engines: EngineWatchOptions,
     /// The peers that may run tests as well.

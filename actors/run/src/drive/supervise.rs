@@ -166,6 +166,9 @@ fn pool_settings(
             let _ = events.send(RunEndEvent::SmokeTestFailed(reason));
         }),
         viewer: options.viewer.clone(),
+        verbose_notice: options
+            .is_verbose
+            .then_some(|text| notice!("runner: {text}")),
         permits: options.permits.clone(),
         isolates_serial: options.isolates_serial,
         review: Some(Arc::new(move |test, result| {

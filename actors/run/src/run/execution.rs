@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use crate::drive::{RunOptions, StopSource, drive};
-use flotilla_messages::{ExecSettings, OutputViewer, RunEnd, RunHeader, StopReason};
+use flotilla_messages::{ExecSettings, ForkPolicy, OutputViewer, RunEnd, RunHeader, StopReason};
 use flotilla_os::process::preparation::check_isolation;
 use flotilla_os::terminal::KeyboardMode;
 use flotilla_plan::helper_commands::{reaper_command, shell_command};
@@ -249,6 +249,13 @@ impl PreparedRun<'_> {
             smoke_tests: self.plan.build_matrix.smoke_tests(),
             stacks: policy.stacks.unwrap_or(DEFAULT_STACKS),
             baseline: self.plan.for_run.baseline.clone(),
+            forks: if invocation.no_fork_server {
+                ForkPolicy::Never
+            } else if policy.command.hunts_flaky_tests || policy.command.repeats.is_several() {
+                ForkPolicy::BuiltinOnly
+            } else {
+                ForkPolicy::All
+            },
         }
     }
 
@@ -343,6 +350,7 @@ impl PreparedRun<'_> {
                 .as_ref()
                 .map_or(KeyboardMode::Untouched, keys),
             viewer,
+            is_verbose: self.request.outputs.is_verbose(),
             peers: network.peer_source(),
             unusable_peers: network.take_unusable(),
             delayed_notice: network.delayed_notice(&request.machines),

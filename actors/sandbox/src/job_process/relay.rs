@@ -68,6 +68,7 @@ pub(super) fn serve(setup: JobSetup, stubs: Option<ProgramStubs>, orders: File) 
             for_smoke_tests.send(&JobEvent::EngineFailed(failure.reason));
         }),
         viewer: None,
+        verbose_notice: None,
     };
     actix_rt::System::new().block_on(async {
         actix_rt::spawn(Arc::clone(&outbox).flush_after_delay());

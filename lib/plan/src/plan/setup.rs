@@ -174,6 +174,7 @@ fn options(request: &RunRequest, root: &ReadRoot) -> TreeOptions {
         },
         test262: invocation.test262.clone(),
         warm: warming(request),
+        no_fork_server: invocation.no_fork_server,
         outdir: builds
             .outdir
             .clone()

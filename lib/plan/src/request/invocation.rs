@@ -39,6 +39,11 @@ option_group! {
         #[arg(long, value_name = "BYTES")]
         pub max_output: Option<usize>,
 
+        /// Start a new process for each test, instead of forking it from an engine that has already
+        /// started.
+        #[arg(long)]
+        pub no_fork_server: bool,
+
         /// Run each test under tools/run-valgrind.py.
         #[arg(long, help_heading = heading::SPECIAL_RUNS)]
         pub valgrind: bool [command_line_only history],

@@ -179,10 +179,6 @@ option_group! {
         #[arg(long)]
         pub random_gc_stress: bool [history],
 
-        /// Start a process for each of V8's unit tests, instead of forking it from a server.
-        #[arg(long)]
-        pub no_fork_server: bool,
-
         /// Write V8's sanitizer coverage data to this existing directory. Requires a build with
         /// sanitizer coverage.
         #[arg(long, value_name = "DIR")]

@@ -102,6 +102,8 @@ pub struct TreeOptions {
     pub search_path: Vec<PathBuf>,
     /// For test262 without V8: how tests run in warm engines (`--warm`), if they do.
     pub warm: Option<WarmSettings>,
+    /// Whether V8's unit tests don't use its fork server (`--no-fork-server`).
+    pub no_fork_server: bool,
     /// The directory for caches that speed up later runs and listings, if there is one.
     pub cache: Option<PathBuf>,
     /// Whether tests are only listed, not run. The build's programs must then exist only if they
@@ -193,6 +195,7 @@ impl Default for TreeOptions {
             shell: ShellChoice::default(),
             search_path: Vec::new(),
             warm: None,
+            no_fork_server: false,
             cache: None,
             list_only: false,
             updated_list: None,

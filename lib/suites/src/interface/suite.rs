@@ -589,6 +589,7 @@ impl CaseContext<'_> {
     ) -> TestCase {
         TestCase {
             has_fork_server: false,
+            is_forkable: false,
             reason_patterns: Vec::new(),
             earlier_attempts: 0,
             uses_extra_slot: false,

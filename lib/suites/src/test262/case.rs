@@ -442,6 +442,8 @@ impl PreparedTest262 {
         let mut case = TestCase {
             slashed_paths: OperatingSystem::HOST == OperatingSystem::Windows,
             warm: self.warm(&context),
+            is_forkable: !self.source.matter.has_flag("module")
+                && self.suite.host.can_share_start(),
             env: run.build.env.clone(),
             reason_patterns: self.suite.host.reason_patterns.clone(),
             recipe,

@@ -53,7 +53,7 @@ pub use edition::{EcmaEdition, EditionHints, proposed};
 pub use frontmatter::Frontmatter;
 pub use frontmatter_cache::frontmatter_cache_files;
 pub use host::HostConfig;
-pub use probe::{ShellProbe, host_of};
+pub use probe::{HostForkObstacle, ShellProbe, host_of};
 pub use wpt_host::GlobalScope;
 
 /// The name of the suite.

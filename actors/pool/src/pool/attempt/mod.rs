@@ -1,6 +1,7 @@
 //! Runs one lease, from its case to its result.
 
 mod diagnosis;
+mod fork;
 mod process;
 mod unit_test_server;
 mod warm;
@@ -14,6 +15,7 @@ use flotilla_os::process::{
     LaunchSpec, ProcessLimits, ProcessResult, ProcessSlot, SerialLock, StopSwitch,
 };
 
+use self::fork::ForkedTest;
 use super::evidence::{EvidenceCollector, expected_output};
 use super::permits::DaemonPermits;
 use super::prerequisites::{PrerequisiteFailure, SetupError, SetupErrorCause};
@@ -159,7 +161,7 @@ impl<'a> RunningAttempt<'a> {
         result
     }
 
-    /// Runs the test in a new process.
+    /// Runs the test in a process of its own, which may be a fork.
     fn run_cold(&mut self, case: TestCase) -> LeaseResult {
         let shared_state = self.shared_state;
         let settings = self.settings();
@@ -172,6 +174,7 @@ impl<'a> RunningAttempt<'a> {
                 Err(error) if error.is_shortage() => return self.executor_error(error.to_string()),
                 Err(error) => (None, Some(self.for_client(error.to_string()))),
             };
+        let server_key = self.choose_engine_server(&case);
         let process = match self.prepare(&case) {
             Ok(process) => process,
             Err(error) => {
@@ -190,7 +193,16 @@ impl<'a> RunningAttempt<'a> {
         if settings.exec.stacks > 0 && !case.expectation.allows(Outcome::Timeout) {
             launch.inspector = Some(&collector);
         }
-        let ran = self.run_process(&case, expected.as_deref(), Some(&process), launch, limits);
+        let test = ForkedTest {
+            case: &case,
+            expected: expected.as_deref(),
+            launch,
+            limits,
+        };
+        let forked = server_key.and_then(|key| self.fork_engine(key, test).transpose());
+        let ran = forked.unwrap_or_else(|| {
+            self.run_process(&case, test.expected, Some(&process), launch, limits)
+        });
         let (mut output, mut judgement) = match process::checked(&process, ran) {
             Ok(Some(ran)) => ran,
             Ok(None) => return LeaseResult::Withdrawn,

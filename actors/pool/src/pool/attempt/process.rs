@@ -1,23 +1,22 @@
 //! Spawns one process for a test and judges its output.
 
 use std::cell::Cell;
-use std::ffi::OsString;
 use std::time::Duration;
 
 use flotilla_judge::{OutputJudge, RegexCache};
 use flotilla_messages::{Judgement, Outcome, ProcessOutput, TestCase};
 use flotilla_os::process::preparation::PrepareStep;
-use flotilla_os::process::{FORK_SERVER, LaunchSpec, ProcessError, ProcessLimits, ProcessResult};
+use flotilla_os::process::{LaunchSpec, ProcessError, ProcessLimits, ProcessResult};
 
 use super::RunningAttempt;
+use super::fork::ForkedTest;
 use crate::pool::launch::{LaunchContext, TestLaunch};
-use crate::pool::persistent::{FORKS_PER_SERVER, SlotProcess, can_fork};
 use crate::pool::scratch_dir::ScratchError;
 use crate::pool::settings::PoolSettings;
 use crate::pool::stacks::StackCollector;
 
 /// An output with its judgement; `None` if the test was stopped.
-type JudgedOutput = Option<(ProcessOutput, Judgement)>;
+pub(super) type JudgedOutput = Option<(ProcessOutput, Judgement)>;
 
 impl<'a> RunningAttempt<'a> {
     /// Prepares a process for a test.
@@ -63,48 +62,17 @@ impl<'a> RunningAttempt<'a> {
     ) -> Result<JudgedOutput, ProcessError> {
         let settings = self.settings();
         let regexes = self.regexes;
-        if can_fork(case, launch.argv, &settings.builtin) {
-            let server_argv: Vec<OsString> =
-                [&settings.builtin[..], &[FORK_SERVER.into()]].concat();
-            let server_launch = LaunchSpec {
-                argv: &server_argv,
-                // The server runs many tests, so omit the variables that identify a single test.
-                env: &case.env,
-                ..launch
-            };
-            let args = &launch.argv[settings.builtin.len()..];
-            let slot = self.scratch_dir.slot();
-            let in_forks = |server: &mut SlotProcess| {
-                let once = &mut |limits| {
-                    self.process_slot
-                        .run_forked(
-                            &mut server.process,
-                            args,
-                            limits,
-                            self.switch,
-                            launch.inspector,
-                        )
-                        .ok_or(())
-                };
-                until_judged(settings, regexes, case, expected, limits, once)
-            };
-            let servers = &self.shared_state.fork_servers;
-            let fits = |server: &SlotProcess| server.process.fits(server_launch, FORKS_PER_SERVER);
-            let existing = servers.take(slot).filter(fits);
-            let forked = servers.with(
-                slot,
-                existing,
-                &settings.launcher,
-                server_launch,
-                self.switch,
-                in_forks,
-            );
-            if let Some(Ok(ran)) = forked {
-                return Ok(ran);
-            }
-            if self.switch.is_raised() {
-                return Ok(None);
-            }
+        let test = ForkedTest {
+            case,
+            expected,
+            launch,
+            limits,
+        };
+        if let Some(ran) = self.fork_builtin(test) {
+            return Ok(ran);
+        }
+        if self.switch.is_raised() {
+            return Ok(None);
         }
         until_judged(settings, regexes, case, expected, limits, &mut |limits| {
             let mut spawn = |launch: LaunchSpec<'_>| {

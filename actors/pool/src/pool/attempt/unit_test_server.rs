@@ -83,8 +83,9 @@ impl RunningAttempt<'_> {
         };
 
         let servers = &self.shared_state.unit_test_servers;
+        let fits = |_, server: &SlotProcess| server.process.fits(launch, u32::MAX);
         let existing =
-            servers.take_matching(launch, SPARE_SERVERS + 2 * self.shared_state.slot_count());
+            servers.take_matching(fits, SPARE_SERVERS + 2 * self.shared_state.slot_count());
         let has_answered = existing.is_some();
         let slot = self.scratch_dir.slot();
         let run = |server: &mut SlotProcess| {

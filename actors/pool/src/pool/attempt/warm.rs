@@ -332,9 +332,8 @@ impl RunningAttempt<'_> {
         match self.replay_tests(&tests, launch) {
             Ok(Some(process)) => self.retire(
                 SlotProcess {
-                    process,
                     tests,
-                    report: Vec::new(),
+                    ..SlotProcess::new(process)
                 },
                 case,
             ),

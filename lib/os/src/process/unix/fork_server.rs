@@ -1,5 +1,6 @@
-//! The built-in shell's fork server, which runs each test in a fork of a process whose engine is
-//! already initialized.
+//! The protocol of fork servers, which run each test in a fork of a process whose engine is already
+//! initialized, and the built-in shell's server. [Other engines](super::paused_engine) get a server
+//! from a preloaded library.
 //!
 //! ```text
 //!  slot                              server
@@ -8,8 +9,9 @@
 //!    | <--- wait status                  the fork stays a zombie, so its PID is safe to signal
 //! ```
 //!
-//! Numbers are four bytes, and each argument is NUL-terminated. Forks write to the server's pipes.
-//! The shell cannot start processes, so nothing else holds those open.
+//! Numbers are four bytes, and each argument is NUL-terminated. The built-in shell gets its command
+//! line, and a paused engine its marker. Forks write to the server's pipes, so a server must not be
+//! used again if a process of its last fork may have outlived it.
 
 use std::ffi::OsString;
 use std::fs;
@@ -20,6 +22,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
 use std::process::ExitStatus;
 
 use rustix::io::retry_on_intr;
@@ -108,7 +111,7 @@ impl ForkServer {
     }
 }
 
-fn read_i32(mut socket: &UnixStream) -> io::Result<i32> {
+pub(super) fn read_i32(mut socket: &UnixStream) -> io::Result<i32> {
     let mut bytes = [0; 4];
     socket
         .read_exact(&mut bytes)
@@ -160,6 +163,12 @@ impl ExitWatch for ForkExitWatch<'_> {
     }
 }
 
+/// Whether the process with this directory in `/proc` has only one thread.
+pub(super) fn is_single_threaded(dir: &Path) -> io::Result<bool> {
+    // The link count is two plus the number of threads. Unlike a listing, it is read atomically.
+    Ok(fs::metadata(dir.join("task"))?.nlink() == 3)
+}
+
 /// Forks this process; the child may run arbitrary code. Returns the child's PID in the parent, and
 /// `None` in the child.
 ///
@@ -168,9 +177,7 @@ impl ExitWatch for ForkExitWatch<'_> {
 /// would find their locks held and their data half-updated. The thread count is only available on
 /// Linux with `/proc`.
 fn fork() -> io::Result<Option<Pid>> {
-    // The directory's link count is two plus the number of threads. Unlike a listing, it is read
-    // atomically.
-    if fs::metadata("/proc/self/task")?.nlink() != 3 {
+    if !is_single_threaded("/proc/self".as_ref())? {
         return Err(io::Error::other(
             "a process with several threads cannot fork",
         ));

@@ -11,6 +11,7 @@
 pub(super) mod exit_watch;
 mod fork_server;
 pub(super) mod pause;
+mod paused_engine;
 mod persistent;
 pub(super) mod preparation;
 pub mod reaper;

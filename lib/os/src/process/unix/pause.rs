@@ -205,13 +205,19 @@ impl SuspensionWatch {
     }
 }
 
-/// Returns the signal that stopped this child, or `None` if it is running or has exited.
+/// Returns the signal that stopped this child or fork, or `None` if it is running or has exited.
 fn stopped_by(child: Pid) -> Option<i32> {
     let options = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-    waitid(WaitId::Pid(child), options)
-        .ok()
-        .flatten()?
-        .stopping_signal()
+    match waitid(WaitId::Pid(child), options) {
+        Ok(status) => status?.stopping_signal(),
+        // A fork is its server's child. Field 3 is the state, which doesn't name the signal.
+        #[cfg(target_os = "linux")]
+        Err(_) => {
+            (crate::linux::procfs::ProcStat::read(child).field(3)? == b"T").then_some(libc::SIGSTOP)
+        }
+        #[cfg(not(target_os = "linux"))]
+        Err(_) => None,
+    }
 }
 
 /// Signals the group of this leader, and the leader too if it has joined another group. Never

@@ -1,6 +1,6 @@
 //! A long-lived process that runs many tests, one at a time: the fork server of [the built-in
-//! shell](super::ForkServer) or of [V8's unit tests](flotilla_messages::fork_server), or a [warm
-//! engine](flotilla_messages::WarmRunSpec).
+//! shell](super::ForkServer), of [a paused engine](super::paused_engine) or of [V8's unit
+//! tests](flotilla_messages::fork_server), or a [warm engine](flotilla_messages::WarmRunSpec).
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -23,6 +23,7 @@ use flotilla_messages::{CapturedStream, ProcessExit, ProcessOutput};
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::pause::CHECK_INTERVAL;
+use super::paused_engine::PauseState;
 use super::slot::{ProcessSlot, drain, exit_from_status, read_ready, wait};
 use crate::process::backend::MemoryWatch;
 use crate::process::output::{NonBlockingStream, OutputSource};
@@ -41,7 +42,9 @@ pub struct PersistentProcess {
     /// The process's standard input.
     pub(super) socket: UnixStream,
     /// The process's standard output and standard error.
-    pipes: [Arc<OwnedFd>; 2],
+    pub(super) pipes: [Arc<OwnedFd>; 2],
+    /// Empty unless the process is a paused engine.
+    pub(super) pause_state: PauseState,
     command: CommandKey,
     /// The number of tests submitted to the process.
     pub(super) test_count: u32,
@@ -69,6 +72,11 @@ impl PersistentProcess {
             && argv == launch.argv
             && env == launch.env
             && unset == launch.unset
+    }
+
+    /// Returns the number of tests that the process has received.
+    pub fn test_count(&self) -> u32 {
+        self.test_count
     }
 
     /// Starts a process. Blocks while `switch` is paused.
@@ -100,6 +108,7 @@ impl PersistentProcess {
             child,
             socket,
             pipes: [out, err].map(|pipe| Arc::new(pipe.into())),
+            pause_state: PauseState::default(),
             command,
             test_count: 0,
             memory: MemoryWatch::default(),

@@ -135,16 +135,15 @@ impl ProcessSlot {
         }
     }
 
-    /// Runs the built-in shell with these arguments in a fork of `server`, as [`run`](Self::run)
-    /// would in a new process. Returns `None` if the server failed, in which case it must not be
-    /// used again.
+    /// Runs a fork of `server` with these arguments, as [`run`](Self::run) would run `launch` in a
+    /// new process. Returns `None` if the server failed, in which case it must not be used again.
     pub fn run_forked(
         &mut self,
         server: &mut PersistentProcess,
         args: &[OsString],
+        launch: LaunchSpec<'_>,
         limits: ProcessLimits,
         switch: &StopSwitch,
-        inspector: Option<&dyn HangInspector>,
     ) -> Option<ProcessResult> {
         server.test_count += 1;
         let mut starter = SpawnMethod::Fork { server, args };
@@ -154,8 +153,8 @@ impl ProcessSlot {
             limits,
             switch,
             Observers {
-                orphans: None,
-                inspector,
+                orphans: launch.orphans,
+                inspector: launch.inspector,
             },
         ) {
             Ok(SupervisionResult::Ended(ended)) => Some(ended),
@@ -194,6 +193,13 @@ impl ProcessSlot {
         let mut suspension = SuspensionWatch::new(begun);
         let live = self.is_viewed.then_some(&switch.output);
         let mut streams = NonBlockingStream::pair(sources, limits.cap, live);
+        if let Some(server) = leader.server {
+            for (stream, output) in streams.iter_mut().zip(&server.pause_state.output) {
+                if !output.is_empty() {
+                    stream.add(output);
+                }
+            }
+        }
         let has_files = streams.iter().any(NonBlockingStream::is_file);
         let file_poll_interval = has_files.then_some(FILE_POLL_INTERVAL);
         let mut phase = Phase::Running {
@@ -283,8 +289,9 @@ impl ProcessSlot {
             .now()
             .saturating_duration_since(begun + inspection_time);
         if ended
-            && leader.server.is_none()
             && let Phase::Terminating { until } = phase
+            // A server keeps the pipes of its forks open, so don't wait for those without a reason.
+            && (leader.server.is_none() || is_group_running(child))
         {
             // The grace period applies to the whole group, because a wrapper may exit before the
             // program below it has printed everything or cleaned up. Once our copies of the write

@@ -17,8 +17,8 @@ use flotilla_messages::ProcessOutput;
 pub use self::job::starting_detached;
 pub use self::slot::ProcessSlot;
 use super::{
-    HangInspector, HungCommand, HungProcess, LaunchSpec, ProcessLauncher, ProcessLimits,
-    ProcessResult, StdioWiring, StopSwitch,
+    HungCommand, HungProcess, LaunchSpec, ProcessLauncher, ProcessLimits, ProcessResult,
+    StdioWiring, StopSwitch,
 };
 
 /// Leaves a command as it is: its [job](job::Job) gives it a group.
@@ -69,6 +69,14 @@ mod absent {
             self.0
         }
 
+        pub fn test_count(&self) -> u32 {
+            self.0
+        }
+
+        pub fn is_outdated(&self) -> bool {
+            self.0
+        }
+
         pub fn start(_: &ProcessLauncher, _: LaunchSpec<'_>, _: &StopSwitch) -> io::Result<Self> {
             Err(ErrorKind::Unsupported.into())
         }
@@ -104,13 +112,24 @@ mod absent {
             engine.0
         }
 
+        pub fn start_paused(
+            &mut self,
+            _: &ProcessLauncher,
+            _: LaunchSpec<'_>,
+            _: &Path,
+            _: ProcessLimits,
+            _: &StopSwitch,
+        ) -> Result<PersistentProcess, crate::process::ForkObstacle> {
+            Err(crate::process::ForkObstacle::Unsupported)
+        }
+
         pub fn run_forked(
             &mut self,
             server: &mut PersistentProcess,
             _: &[OsString],
+            _: LaunchSpec<'_>,
             _: ProcessLimits,
             _: &StopSwitch,
-            _: Option<&dyn HangInspector>,
         ) -> Option<ProcessResult> {
             server.0
         }

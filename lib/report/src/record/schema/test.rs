@@ -793,6 +793,7 @@ impl From<TestCase> for CaseForm {
     fn from(case: TestCase) -> Self {
         let TestCase {
             has_fork_server: _,
+            is_forkable: _,
             name: _,
             id: _,
             memory_limit: _,

@@ -562,6 +562,24 @@ impl HostConfig {
         Some(goal)
     }
 
+    /// Whether only the generated file tells the shell which script to run, so that one started
+    /// shell can be forked for many.
+    pub(super) fn can_share_start(&self) -> bool {
+        [&self.script].into_iter().chain(&self.raw).all(|goal| {
+            let harness = goal.harness().unwrap_or_default();
+            let is_fixed = |arg: &CommandArg| {
+                matches!(
+                    arg,
+                    CommandArg::Text(_) | CommandArg::Harness | CommandArg::Compiled
+                )
+            };
+            goal.args.contains(&CommandArg::Compiled)
+                && goal.args.iter().all(is_fixed)
+                && !has_piece(harness, HostTemplatePiece::Test)
+                && !harness.contains(&HostTemplatePiece::QuotedPath)
+        })
+    }
+
     /// Whether the shell's error output can reveal that a SyntaxError was thrown at runtime rather
     /// than during parsing.
     pub(super) fn shows_runtime_phase(&self) -> bool {

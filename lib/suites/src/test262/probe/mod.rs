@@ -5,6 +5,7 @@
 //! use the same templates and judge as real tests, so a draft never does better here than in a run.
 //! Tests that no draft can run are skipped.
 
+mod forks;
 mod limits;
 mod releases;
 mod warm;
@@ -24,6 +25,7 @@ use flotilla_messages::{
 use flotilla_os::{ReadRoot, WriteRoot};
 use tempfile::TempDir;
 
+pub use self::forks::HostForkObstacle;
 use super::case::Test262SourceInfo;
 use super::checks::{self, HostCheck, HostCheckResult};
 use super::error_tag::UnprovableError;
@@ -870,6 +872,13 @@ impl ShellProbe {
         written.map_err(|error| self.error(error))
     }
 
+    /// Writes the files that the shell's arguments name.
+    fn write_generated(&self, files: &GeneratedFiles) -> Result<(), HostError> {
+        self.write(COMPILED, &files.file)?;
+        let harness = files.harness.as_deref().unwrap_or_default();
+        self.write(harness_path(COMPILED.as_ref()), harness)
+    }
+
     fn timeout(&self) -> Duration {
         self.command_runner.limit(Instant::now()).0
     }
@@ -913,9 +922,7 @@ impl ShellProbe {
         if let Some(output) = self.outputs.borrow().get(&attempt) {
             return Ok(output.clone());
         }
-        self.write(COMPILED, &files.file)?;
-        let harness = files.harness.unwrap_or_default();
-        self.write(harness_path(COMPILED.as_ref()), &harness)?;
+        self.write_generated(&files)?;
         let output = ProcessOutput::from(
             self.command_runner
                 .run(&command)

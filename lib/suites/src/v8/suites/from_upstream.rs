@@ -86,7 +86,7 @@ pub fn case(
         unset_env: owned(suite.rules.unset_env),
         term_grace: dialect.term_grace,
         expected_file,
-        has_fork_server: upstream.fork_server && !suite.run.options.v8.no_fork_server,
+        has_fork_server: upstream.fork_server && !suite.run.options.no_fork_server,
         ..context.into_case(
             program(suite, shell.as_ref()),
             args,
