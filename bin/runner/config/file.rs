@@ -1,6 +1,7 @@
 //! Reads one `runner.toml`: the user's or a project's. A project's file comes with the checkout and
 //! is not trusted, so each option's rule determines whether it may be set there.
 
+use std::fmt;
 use std::fs::{File, Metadata};
 use std::io::{self, Read};
 use std::path::{Component, Path, PathBuf};
@@ -13,7 +14,9 @@ use flotilla_os::files::{is_private, other_owner};
 use flotilla_os::{PathExt, ReadRoot};
 use flotilla_report::is_protected;
 use flotilla_store::exclusion::ExclusionPattern;
+use flotilla_suites::expectations::line_finder;
 use serde::Deserialize;
+use toml::de::{DeTable, DeValue};
 use toml::{Table, Value};
 
 use super::keys::ValidatedTable;
@@ -33,6 +36,8 @@ pub struct ConfigFile {
     pub settings: Table,
     /// The file's profiles, by name.
     pub profiles: Table,
+    /// The file's text, for finding the line of a setting.
+    text: String,
     /// Whether the file is owned by the user, inaccessible to others, and not a symlink to some
     /// other private file.
     pub private: bool,
@@ -99,8 +104,37 @@ impl ConfigFile {
             path,
             settings,
             profiles,
+            text: text.into(),
             private: false,
         })
+    }
+
+    /// Returns the line of each element of the list `key`, in this profile or else at the top level.
+    pub fn lines_of(&self, profile: Option<&str>, key: &str) -> Option<Vec<usize>> {
+        let document = DeValue::Table(DeTable::parse(&self.text).ok()?.into_inner());
+        let table = match profile {
+            Some(name) => document.get("profile")?.get_ref().get(name)?.get_ref(),
+            None => &document,
+        };
+        let value = table.get(key)?;
+        let elements = match value.get_ref() {
+            DeValue::Array(elements) => &elements[..],
+            _ => std::slice::from_ref(value),
+        };
+        let line_of = line_finder(&self.text);
+        Some(
+            elements
+                .iter()
+                .map(|element| line_of(element.span().start))
+                .collect(),
+        )
+    }
+}
+
+/// Omits the settings, which may contain secrets.
+impl fmt::Debug for ConfigFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.path.fmt(f)
     }
 }
 

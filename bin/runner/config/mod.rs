@@ -64,6 +64,8 @@ pub struct RunnerConfig {
     pub settings: Settings,
     /// Where each of them came from.
     pub origins: Origins,
+    /// The files that the settings were read from, lowest precedence first.
+    pub files: Vec<ConfigFile>,
     /// One warning per ignored environment variable.
     pub warnings: Vec<String>,
     /// Whether `--no-config` was given, and the `inputs` exclusions in the project's `runner.toml` were unreadable.
@@ -89,7 +91,7 @@ pub fn load(sources: &SettingsSources<'_>) -> Result<RunnerConfig, ConfigError> 
     let (variables, warnings) = variable_layers(sources.variables)?;
     // Settings are text, and many of them are relative to the root.
     text("root", sources.root.into())?;
-    let mut layers = file_layers(sources)?;
+    let (mut layers, files) = file_layers(sources)?;
     let mut has_unreadable_exclusions = false;
     // Apply the project's `inputs` exclusions even with `--no-config`. A `suite.toml` may still allow
     // sending the project to peers, and the excluded files may contain secrets.
@@ -132,6 +134,7 @@ pub fn load(sources: &SettingsSources<'_>) -> Result<RunnerConfig, ConfigError> 
     Ok(RunnerConfig {
         settings,
         origins,
+        files,
         warnings,
         has_unreadable_exclusions,
     })
@@ -210,15 +213,17 @@ pub fn may_name_suite_dir(root: &Path, dirs: &[PathBuf]) -> bool {
     })
 }
 
-/// Returns the layers of the user's and the project's file, lowest precedence first.
-fn file_layers(sources: &SettingsSources<'_>) -> Result<Vec<Layer>, ConfigError> {
+/// Returns the layers of the user's and the project's file, lowest precedence first, and those files.
+fn file_layers(
+    sources: &SettingsSources<'_>,
+) -> Result<(Vec<Layer>, Vec<ConfigFile>), ConfigError> {
     let Args {
         tree: tree_args,
         settings: typed,
         ..
     } = &sources.args;
     if tree_args.no_config {
-        return Ok(Vec::new());
+        return Ok(Default::default());
     }
     let profile = tree_args.profile.clone().or_else(|| {
         let mut variables = sources.variables.iter();
@@ -299,7 +304,7 @@ fn file_layers(sources: &SettingsSources<'_>) -> Result<Vec<Layer>, ConfigError>
             hint,
         });
     }
-    Ok(layers)
+    Ok((layers, user.into_iter().chain(tree).collect()))
 }
 
 /// Suggests the closest profile name, or else lists all profiles.

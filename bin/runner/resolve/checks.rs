@@ -21,6 +21,9 @@ pub fn check(given: &ResolveInputs<'_>, request: &RunRequest) -> Result<(), Reso
     if *mode == CommandMode::Inquiry {
         return Ok(());
     }
+    if given.settings.select.tests.iter().any(String::is_empty) {
+        return Err(ResolveError::EmptyName("the setting `tests`"));
+    }
     given.shard()?;
     if let Some(reason) = args
         .inert

@@ -5,17 +5,17 @@ use std::ffi::OsString;
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
-use flotilla_options::{Origin, Origins, key};
+use flotilla_options::{Origin, Origins, key, variable_name};
 use flotilla_plan::request::{
-    ActionCacheMode, BaselinePolicy, CallerEnvironment, CommandLinePolicy, CutOffPolicy,
-    InvocationOptions, LaunchTable, MachineOptions, OutputOptions, RemoteTable, ReportOptions,
-    RunPolicy, RunRequest, TestSelection, TestTarget,
+    ActionCacheMode, BaselinePolicy, CallerEnvironment, CommandLinePolicy, ConfiguredTests,
+    CutOffPolicy, InvocationOptions, LaunchTable, MachineOptions, OutputOptions, RemoteTable,
+    ReportOptions, RunPolicy, RunRequest, TestSelection, TestTarget,
 };
 use flotilla_report::{GithubEnvironment, ProgressStyle};
 use flotilla_suites::expectations::{KNOWN_FAILURES, may_be_plain_list};
 use flotilla_suites::{
-    FlakyTestPolicy, NodeOptions, RepeatSettings, Shard, SuiteOptions, TreeLayout, V8Options,
-    destination,
+    FlakyTestPolicy, GoogleTestSuite, NodeOptions, RepeatSettings, SelectOptions, Shard,
+    SuiteOptions, TEST262, TreeLayout, V8Options, WPT, destination,
 };
 
 use super::error::ResolveError;
@@ -23,6 +23,7 @@ use super::locate::LocatedCheckout;
 use super::mode::CommandMode;
 use crate::runner::args::settings::Settings;
 use crate::runner::args::{Args, SUBCOMMANDS};
+use crate::runner::config::ConfigFile;
 
 /// Everything that a request is built from.
 #[derive(Clone, Copy)]
@@ -31,6 +32,8 @@ pub struct ResolveInputs<'a> {
     /// The merged settings. `args` only contains those from the command line.
     pub settings: &'a Settings,
     pub origins: &'a Origins,
+    /// The settings files, lowest precedence first.
+    pub files: &'a [ConfigFile],
     /// Whether `--no-config` was given, and the `inputs` exclusions in the project's `runner.toml` were unreadable.
     pub has_unreadable_exclusions: bool,
     pub located: &'a LocatedCheckout,
@@ -68,11 +71,7 @@ impl ResolveInputs<'_> {
             is_root_named: located.is_named,
             no_config: args.tree.no_config,
             has_unreadable_exclusions: self.has_unreadable_exclusions,
-            profile: args
-                .tree
-                .profile
-                .clone()
-                .or_else(|| self.profile_of_environment()),
+            profile: self.profile(),
             builds: settings.builds.clone(),
             suites: self.suites(),
         }
@@ -109,9 +108,11 @@ impl ResolveInputs<'_> {
         suites
     }
 
-    fn profile_of_environment(&self) -> Option<String> {
-        if self.args.tree.no_config {
-            return None;
+    /// Returns the name of the selected profile.
+    pub fn profile(&self) -> Option<String> {
+        let tree = &self.args.tree;
+        if tree.profile.is_some() || tree.no_config {
+            return tree.profile.clone();
         }
         self.environment
             .text(crate::runner::config::PROFILE_VARIABLE)
@@ -130,6 +131,7 @@ impl ResolveInputs<'_> {
                 && *self.mode != CommandMode::Verify
                 && !has_subcommand,
             tests,
+            configured: configured_tests(self),
             subcommands: [&SUBCOMMANDS[..], &["--watch", "--update"]].concat(),
             test_list: args.test_list.clone(),
             exclude: lossy(&args.exclude),
@@ -454,6 +456,58 @@ impl ResolveInputs<'_> {
         let here = self.environment.here.as_deref().unwrap_or(Path::new(""));
         Some(list.trim_prefix(here).to_owned())
     }
+}
+
+/// Returns the words of the key `tests`, followed by the suites that the command line adds. Returns
+/// nothing if the default suites apply.
+fn configured_tests(given: &ResolveInputs<'_>) -> Vec<ConfiguredTests> {
+    let words = &given.settings.select.tests;
+    // Commands such as `why` and `history` are about earlier runs, whatever those have selected.
+    if words.is_empty() || *given.mode == CommandMode::Inquiry {
+        return Vec::new();
+    }
+    let locations = locations_of_tests(given);
+    let mut configured = Vec::new();
+    for (index, word) in words.iter().enumerate() {
+        // One string may hold several words.
+        let location = locations.get(index).or(locations.last());
+        configured.push(ConfiguredTests {
+            word: word.clone(),
+            location: location.cloned().unwrap_or_default(),
+        });
+    }
+
+    let typed = &given.args.settings.suites;
+    let mut added = Vec::new();
+    added.extend(typed.test262.as_ref().map(|_| TEST262.to_owned()));
+    added.extend(typed.wpt.as_ref().map(|_| WPT.to_owned()));
+    for binary in &typed.gtest {
+        added.push(GoogleTestSuite::new(&given.located.root, binary).name);
+    }
+    added.retain(|suite| !words.contains(suite));
+    configured.extend(added.into_iter().map(|word| ConfiguredTests {
+        word,
+        location: "the command line".into(),
+    }));
+    configured
+}
+
+/// Returns where each element of the key `tests` is set.
+fn locations_of_tests(given: &ResolveInputs<'_>) -> Vec<String> {
+    let key = key!(SelectOptions.tests);
+    let profile = match given.origins.of(key) {
+        Origin::Environment => return vec![variable_name(&key.to_string())],
+        Origin::Profile => given.profile(),
+        _ => None,
+    };
+    for file in given.files.iter().rev() {
+        if let Some(lines) = file.lines_of(profile.as_deref(), &key.to_string()) {
+            let here = given.environment.here.clone().unwrap_or_default();
+            let path = file.path.trim_prefix(here).display();
+            return lines.iter().map(|line| format!("{path}:{line}")).collect();
+        }
+    }
+    Vec::new()
 }
 
 /// Returns the GitHub Actions step, if the process runs in a job there or `-p actions` was passed.

@@ -95,8 +95,13 @@ impl<'a> ReporterSet<'a> {
     }
 
     /// Adds the header and the live progress reporters. `known` is used to determine which failures
-    /// are new.
-    pub fn add_progress(&self, repeats: RepeatSettings, known: PastResults) {
+    /// are new. The header names the `configured_tests`.
+    pub fn add_progress(
+        &self,
+        repeats: RepeatSettings,
+        known: PastResults,
+        configured_tests: Vec<String>,
+    ) {
         let Some(console) = &self.outputs.console else {
             return;
         };
@@ -104,10 +109,9 @@ impl<'a> ReporterSet<'a> {
         let is_tap = console.progress == Some(ProgressStyle::Tap);
         // TAP output must start with its version line.
         if !console.is_continued && !is_tap {
-            self.add(
-                FinalEventStage::Live,
-                HeaderReporter::new(self.console(), console.quiet, is_brief(console)),
-            );
+            let mut header = HeaderReporter::new(self.console(), console.quiet, is_brief(console));
+            header.configured_tests = configured_tests;
+            self.add(FinalEventStage::Live, header);
         }
         if console.verbose {
             self.add(

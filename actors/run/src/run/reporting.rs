@@ -143,7 +143,9 @@ impl<'a> ReporterInputs<'a> {
             .as_ref()
             .map(RunHistory::known)
             .unwrap_or_default();
-        reporters.add_progress(build_matrix.repeats(), known.clone());
+        let configured = request.selection.configured_in_effect().iter();
+        let configured = configured.map(|tests| tests.word.clone()).collect();
+        reporters.add_progress(build_matrix.repeats(), known.clone(), configured);
         reporters.add_test_files(&request.test_target, self.update_commands(shared));
         if let Some(scorer) = self.scorer() {
             reporters.add_conformance(scorer);

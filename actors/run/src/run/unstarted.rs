@@ -32,7 +32,7 @@ pub(super) fn finish(
     let outputs = &request.outputs;
     let mut files = report_files(request);
     reserve_list(outputs, &mut files);
-    let report_context = ReporterContext::new(run_info(request, &request.selection.tests));
+    let report_context = ReporterContext::new(run_info(request, &request.selection.words()));
     // The run never opened its tree, so it has no tests.
     let cases = Arc::new(RecordedCases::default());
     let mut reporters = ReporterSet::new(

@@ -113,7 +113,7 @@ impl<'a> CommitTester<'a> {
         };
         if !request.outputs.prints_header() {
             omitted::print_unused_options(&plan.build_matrix, request);
-            omitted::print_tree_notices(&plan.build_matrix, &request.selection.tests, request);
+            omitted::print_tree_notices(&plan.build_matrix, &request.selection.words(), request);
         }
 
         let engines = fixed_engines(&plan.build_matrix, request);

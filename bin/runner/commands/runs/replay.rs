@@ -298,7 +298,7 @@ fn reporters<'a>(
 ) -> Result<ReporterSet<'a>, CommandError> {
     let cases: Arc<dyn TestCaseProvider> = reader.cases();
     let mut reporters = ReporterSet::new(outputs, context, cases, files, WarningLog::default());
-    reporters.add_progress(repeats, PastResults::default());
+    reporters.add_progress(repeats, PastResults::default(), Vec::new());
     let recorded = reader.cases();
     let labels = Box::new(move |test| recorded.labels(test));
     let matrix = VerdictMatrix::new(&reader.info().matrix);

@@ -60,12 +60,12 @@ pub enum PlanError {
         /// The unmatched TESTS arguments.
         names: Vec<String>,
     },
-    /// The unknown names come from a `--test-list` file.
-    #[error("{source}\n    --test-list: {}", .places.join("\n    --test-list: "))]
+    /// The unknown names come from a `--test-list` file, or from the key `tests`.
+    #[error("{source}\n    {}", .places.join("\n    "))]
     InList {
         /// The underlying error.
         source: Box<PlanError>,
-        /// `FILE:LINE: TEST` for each unknown name.
+        /// Each unknown name, with its file and line.
         places: Vec<String>,
     },
     /// A name is unknown, and the user probably meant something else.

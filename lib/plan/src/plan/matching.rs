@@ -9,7 +9,9 @@ use flotilla_suites::{BuildMatrix, EngineError, MissingSuiteData, OpenError};
 
 use super::error::PlanError;
 use super::names::VariantSelectors;
-use crate::request::{BuildOptions, RunRequest, SelectionSnapshot, TestSelection};
+use crate::request::{
+    BuildOptions, ConfiguredTests, RunRequest, SelectionSnapshot, TestSelection, names_any,
+};
 use crate::tree::engines::NotGoogleTestError;
 use crate::tree::omitted;
 
@@ -179,12 +181,22 @@ fn name_missing_from_path<'a>(engine: &Path, request: &'a RunRequest) -> Option<
     is_missing.then_some(name)
 }
 
-/// Adds the `--test-list` lines that contain the unknown names to the error.
-pub(super) fn with_test_list_lines(error: PlanError, snapshot: &SelectionSnapshot) -> PlanError {
-    let Some(list) = &snapshot.list else {
-        return error;
-    };
-    let places = list.lines_naming(error.unknown_names());
+/// Adds the lines of `--test-list`, or of the key `tests`, that contain the unknown names to the
+/// error.
+pub(super) fn with_source_lines(
+    error: PlanError,
+    selection: &TestSelection,
+    snapshot: &SelectionSnapshot,
+) -> PlanError {
+    let list = snapshot.list.as_ref();
+    let mut places = list.map_or_default(|list| list.lines_naming(error.unknown_names()));
+    let is_unknown = names_any(error.unknown_names());
+    for ConfiguredTests { word, location } in selection.configured_in_effect() {
+        if is_unknown(word) {
+            places.push(format!("{location}: `tests` has '{word}'"));
+        }
+    }
+    drop(is_unknown);
     if places.is_empty() {
         return error;
     }

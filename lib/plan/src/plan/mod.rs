@@ -133,7 +133,8 @@ pub fn plan(request: &RunRequest, intent: PlanIntent) -> Result<TestPlan, PlanEr
     let snapshot = snapshot::take_snapshot_in(&setup, request)
         .map_err(|error| matching::explained(error, request))?;
     let planned = TestPlan::new(setup, Arc::clone(&snapshot), request, intent).map_err(|error| {
-        matching::with_test_list_lines(matching::explained(error, request), &snapshot)
+        let error = matching::explained(error, request);
+        matching::with_source_lines(error, &request.selection, &snapshot)
     });
     match &snapshot.rerun {
         Some(last) => conclude_rerun(planned, last, &snapshot, request, intent),

@@ -207,6 +207,7 @@ fn options(request: &RunRequest, root: &ReadRoot) -> TreeOptions {
         no_sorting: request.policy.start_order() == Some(TestOrder::Listed),
         cache: request.cache_directory().map(PathBuf::from),
         here: environment.here.clone(),
+        tests_base: environment.here.clone(),
         variables: Arc::new(suite_variables(environment)),
         sent_variables: request.machines.env.clone(),
         ..TreeOptions::default()

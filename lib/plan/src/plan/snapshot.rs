@@ -108,6 +108,12 @@ pub(super) fn select(
     let selection = &request.selection;
     let selectors = selectors(selection, snapshot);
     options.tests = VariantSelectors::selectors(&selectors);
+    if !selection.configured_in_effect().is_empty() {
+        options.tests_base = Some(options.root.to_path_buf());
+        // If a suite were renamed, a word that matched parts of names could silently select a few
+        // other tests instead.
+        options.allow_substring = false;
+    }
     options.exclude = selection
         .exclude
         .iter()
@@ -129,10 +135,8 @@ pub(super) fn select(
 /// Returns the selectors to pass to the tree: TESTS plus the entries of `--test-list`.
 fn selectors(selection: &TestSelection, snapshot: &SelectionSnapshot) -> Vec<String> {
     let listed = snapshot.list.iter().flat_map(|list| &list.tests);
-    let all = selection
-        .tests
-        .iter()
-        .chain(listed.map(|(_line, test)| test));
+    let words = selection.words();
+    let all = words.iter().chain(listed.map(|(_line, test)| test));
     all.map(|test| TestSelection::selector(test)).collect()
 }
 

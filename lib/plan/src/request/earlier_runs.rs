@@ -132,6 +132,18 @@ pub enum TestListError {
     Empty(PathBuf),
 }
 
+/// Returns a function that tells whether a TESTS argument, or its suite, is among `names`.
+pub(crate) fn names_any(names: &[String]) -> impl Fn(&str) -> bool {
+    let names = BTreeSet::from_iter(names.iter().map(String::as_str));
+    move |test| {
+        let test = test.trim_prefix("./");
+        let written = PrintedName::parse(test).map_or(test, |printed| printed.written);
+        // The suite follows the test root in a path such as `tests/unit/a.js`.
+        let mut suites = test.split('/').take(2);
+        names.contains(test) || names.contains(written) || suites.any(|suite| names.contains(suite))
+    }
+}
+
 /// The tests listed in a file.
 #[derive(Debug)]
 pub struct TestList {
@@ -172,21 +184,12 @@ impl TestList {
         })
     }
 
-    /// Returns `FILE:LINE: TEST` for each line whose test or suite is in `unknown`.
+    /// Returns `--test-list: FILE:LINE: TEST` for each line whose test or suite is in `unknown`.
     pub fn lines_naming(&self, unknown: &[String]) -> Vec<String> {
-        let unknown = BTreeSet::from_iter(unknown.iter().map(String::as_str));
-        let is_unknown = |test: &str| {
-            let test = test.trim_prefix("./");
-            let written = PrintedName::parse(test).map_or(test, |printed| printed.written);
-            unknown.contains(written)
-                || test
-                    .split('/')
-                    .next()
-                    .is_some_and(|suite| unknown.contains(suite))
-        };
+        let is_unknown = names_any(unknown);
         let lines = self.tests.iter().filter(|(_, test)| is_unknown(test));
         lines
-            .map(|(line, test)| format!("{}:{line}: {test}", self.path.display()))
+            .map(|(line, test)| format!("--test-list: {}:{line}: {test}", self.path.display()))
             .collect()
     }
 }

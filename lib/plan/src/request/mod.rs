@@ -33,6 +33,7 @@ use flotilla_os::ReadRoot;
 use flotilla_report::record::{SecretRedactor, text_of};
 
 pub use self::commands::looks_like_run;
+pub(crate) use self::earlier_runs::names_any;
 pub use self::earlier_runs::{
     RedRun, RerunSelection, SelectionSnapshot, TestIdParts, TestList, TestListError,
 };
@@ -47,7 +48,7 @@ pub use self::policy::{
     BaselinePolicy, CommandLinePolicy, CrossCheckSetting, CutOffPolicy, DEFAULT_MAX_FAILURES,
     EngineChangePolicy, FlakyResultPolicy, RunPolicy, TestOrder,
 };
-pub use self::selection::TestSelection;
+pub use self::selection::{ConfiguredTests, TestSelection};
 pub use self::target::{BUILTIN, TestTarget};
 pub use self::warnings::WarningLog;
 pub use flotilla_suites::BuildOptions;

@@ -20,6 +20,9 @@ use super::invocation::InvocationOptions;
 pub struct TestSelection {
     /// The TESTS arguments as typed. None of them is an empty string.
     pub tests: Vec<String>,
+    /// The words that replace the default suites: those of the key `tests`, and the suites that the
+    /// command line adds to them.
+    pub configured: Vec<ConfiguredTests>,
     /// Whether TESTS arguments may match as substrings of test names.
     pub allows_substring: bool,
     /// The names of the subcommands and of options that are mistaken for them, for suggestions if
@@ -43,10 +46,32 @@ pub struct TestSelection {
     pub snapshot: Option<Arc<SelectionSnapshot>>,
 }
 
+/// A word that selects tests like a TESTS argument, but comes from a setting.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConfiguredTests {
+    /// The word. A path is relative to the root.
+    pub word: String,
+    /// Where the word is set, such as `runner.toml:3`.
+    pub location: String,
+}
+
 impl TestSelection {
+    /// Returns the configured words if they apply, which is wherever the default suites would.
+    pub fn configured_in_effect(&self) -> &[ConfiguredTests] {
+        let names_tests =
+            !self.tests.is_empty() || self.test_list.is_some() || self.rerun_failed.is_some();
+        if names_tests { &[] } else { &self.configured }
+    }
+
+    /// Returns TESTS, or the configured words that apply in their place.
+    pub fn words(&self) -> Vec<String> {
+        let configured = self.configured_in_effect().iter().map(|tests| &tests.word);
+        self.tests.iter().chain(configured).cloned().collect()
+    }
+
     /// Whether the user chose tests by name or with a filter.
     pub fn may_omit_suites(&self) -> bool {
-        !self.tests.is_empty()
+        !self.words().is_empty()
             || self.test_list.is_some()
             || self.is_narrowed()
             || self.rerun_failed.is_some()

@@ -16,6 +16,8 @@ pub struct HeaderReporter {
     console: Console,
     quiet: bool,
     is_brief: bool,
+    /// The words of the key `tests`, if they select the run's tests.
+    pub configured_tests: Vec<String>,
 }
 
 impl HeaderReporter {
@@ -27,6 +29,7 @@ impl HeaderReporter {
             console,
             quiet,
             is_brief,
+            configured_tests: Vec::new(),
         }
     }
 }
@@ -36,6 +39,11 @@ impl Reporter for HeaderReporter {
         if let EventKind::RunStarted(header) = &event.kind {
             for line in lines(header, self.quiet, self.is_brief) {
                 self.console.line(&line);
+            }
+            if !self.quiet && !self.configured_tests.is_empty() {
+                let words = on_one_line(&self.configured_tests.join(", ")).into_owned();
+                self.console
+                    .line(&format!("Selected by the setting `tests`: {words}"));
             }
         }
     }

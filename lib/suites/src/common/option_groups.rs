@@ -124,6 +124,11 @@ option_group! {
         #[arg(skip)]
         pub variant_flags: BTreeMap<String, Vec<String>> [key_only],
 
+        /// The tests to run if no TESTS are given, written like TESTS in the project's root
+        /// [default: the default suites].
+        #[arg(skip)]
+        pub tests: Vec<String> [key_only],
+
         /// Tests to exclude from every run, specified as for --exclude.
         #[arg(skip)]
         pub exclude: Vec<String> [append key_only],

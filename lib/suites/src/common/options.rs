@@ -58,6 +58,9 @@ pub struct TreeOptions {
     /// The current directory, an absolute path without symbolic links. Paths of tests may also be
     /// relative to it, unless it is `None`.
     pub here: Option<PathBuf>,
+    /// The directory that paths in `tests` may be relative to: the current one, or the root if they
+    /// come from a setting.
+    pub tests_base: Option<PathBuf>,
     /// Suites, tests, patterns, groups and paths, as typed. If empty, the tree's group `default`,
     /// or every suite if the tree has no such group.
     pub tests: Vec<String>,
@@ -177,6 +180,7 @@ impl Default for TreeOptions {
             arch: None,
             mode: None,
             here: None,
+            tests_base: None,
             tests: Vec::new(),
             exclude: Vec::new(),
             filters: Vec::new(),

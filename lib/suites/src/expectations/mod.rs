@@ -40,6 +40,7 @@ pub use layers::{AppliedRule, SuiteExpectations};
 pub use outcomes::{KeywordVocabulary, Outcomes};
 pub use plain::check_test_list;
 pub use reader::StatusFileContext;
+pub use skips::line_finder;
 pub use table::ExpectTableSettings;
 
 /// The format of an expectations file.

@@ -40,6 +40,7 @@ pub struct ResolvedSelection<'a> {
 }
 
 /// The context in which selectors are resolved: the run, the test root, and the suites in it.
+#[derive(Clone)]
 pub struct SelectionContext<'a> {
     /// The facts that all tests of the run share.
     pub run: &'a ProjectConfig,
@@ -47,6 +48,8 @@ pub struct SelectionContext<'a> {
     pub test_root: &'a Path,
     /// The project.
     pub project: &'a Project,
+    /// The directory that paths may be relative to, besides the root.
+    here: Option<&'a Path>,
     /// All directories that may be suites.
     pub directories: BTreeSet<String>,
     /// The directories that some kind recognizes as suites.
@@ -72,6 +75,7 @@ impl<'a> SelectionContext<'a> {
             run,
             test_root: &run.test_root,
             project,
+            here: run.options.tests_base.as_deref(),
             directories: BTreeSet::new(),
             known_suites,
             listed_suites: Vec::new(),
@@ -196,7 +200,11 @@ impl<'a> SelectionContext<'a> {
             });
         }
         warnings.extend(notes);
-        let exclusions = self.exclusions()?;
+        let for_exclusions = Self {
+            here: self.run.options.here.as_deref(),
+            ..self.clone()
+        };
+        let exclusions = for_exclusions.exclusions()?;
         Ok(ResolvedSelection {
             name_parts: self.name_parts().to_vec(),
             selectors,
@@ -298,12 +306,10 @@ impl<'a> SelectionContext<'a> {
     }
 
     fn path_resolver(&self) -> PathResolver<'a> {
-        let root = self.run.root();
-        let here = self.run.options.here.as_deref();
         PathResolver {
-            root,
+            root: self.run.root(),
             test_root: self.test_root,
-            here,
+            here: self.here,
             project: self.project,
         }
     }
@@ -519,18 +525,13 @@ impl<'a> SelectionContext<'a> {
     /// Whether an argument can only mean a part of a name. A misspelled suite or group is still an
     /// error, because a run of a few tests could be mistaken for a run of the suite.
     fn is_name_part(&self, word: &str) -> bool {
-        let options = &self.run.options;
         // A variant only narrows a whole name, so it would be ignored.
         let has_variant = PrintedName::parse(word).is_some();
         if has_variant || word.starts_with(['"', '/', '.']) || word.contains('*') {
             return false;
         }
         let first = word.split('/').next().unwrap_or_default();
-        let search_dirs = [
-            Some(self.test_root),
-            Some(self.run.root()),
-            options.here.as_deref(),
-        ];
+        let search_dirs = [Some(self.test_root), Some(self.run.root()), self.here];
         let is_path = search_dirs
             .into_iter()
             .flatten()
