@@ -1,6 +1,7 @@
 //! Notes for the user about the settings, and about options that do not have the effect one might
 //! expect.
 
+use clap::ValueEnum;
 use flotilla_options::key;
 use flotilla_plan::RunRequest;
 use flotilla_plan::request::MachineOptions;
@@ -50,6 +51,7 @@ pub fn of_options(given: &ResolveInputs<'_>, request: &RunRequest) -> Vec<String
     {
         notes.push("warning: `network = false` also disables [launch] and [remote]; to use them, pass --network".into());
     }
+    notes.extend(of_progress_style(given));
     notes.extend(args.inert.notes());
     if let Ok(Some(shard)) = given.shard_of_environment()
         && let (index, count @ 2..) = shard.id_and_count()
@@ -79,6 +81,24 @@ pub fn of_options(given: &ResolveInputs<'_>, request: &RunRequest) -> Vec<String
         notes.extend(how_to_fetch_data(&request.root(), &request.test_target));
     }
     notes
+}
+
+/// Points out `-p NAME` if the project has a profile of that name, since other tools select one so.
+fn of_progress_style(given: &ResolveInputs<'_>) -> Option<String> {
+    let style = given.args.settings.console.progress?.to_possible_value()?;
+    let mut names = style.get_name_and_aliases();
+    let has_profile = |name: &str| {
+        given
+            .files
+            .iter()
+            .any(|file| file.profiles.contains_key(name))
+    };
+    let name = names.find(|name| has_profile(name))?;
+    let mut argv = given.environment.argv.iter();
+    let is_spelled_out = argv.any(|arg| arg.as_encoded_bytes().starts_with(b"--progress"));
+    (!is_spelled_out && given.profile().is_none()).then(|| {
+        format!("warning: -p {name} means --progress {name}; did you mean --profile {name}?")
+    })
 }
 
 fn of_executors(given: &ResolveInputs<'_>, request: &RunRequest) -> Vec<String> {
