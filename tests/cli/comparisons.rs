@@ -80,8 +80,8 @@ fn a_long_list_is_truncated_and_an_unscored_suite_shows_pass_counts() {
         assert!(comment.contains(part), "{comment}");
     }
     assert_output(
-        &runner(&tree, "runs replay ./pr --against ./main", 2),
-        2,
-        &["--markdown"],
+        &runner(&tree, "runs replay ./pr --against ./main", 0),
+        0,
+        &["**Fixed: 52 files**"],
     );
 }

@@ -99,9 +99,6 @@ pub enum CommandError {
         "found no test262, WPT or suite.toml here, and the engine does not run JavaScript files\nhelp: to describe your own tests, see 'runner help suites'\nhelp: if the engine needs arguments, pass them with --extra-flags"
     )]
     NoSuites(#[source] Box<PlanError>),
-    /// `runs replay --against` was given without a report that could show the comparison.
-    #[error("--against needs --html, --open or --markdown, or a job summary on GitHub")]
-    UnusedAgainst,
     /// `runs replay --write-expectations` cannot choose a list.
     #[error("specify the list to update: --write-expectations FILE")]
     ListNotNamed,
@@ -174,7 +171,6 @@ impl CommandError {
             | Self::ListOfMatrix
             | Self::ListNotNamed
             | Self::NoSuites(_)
-            | Self::UnusedAgainst
             | Self::UnchosenEngine(_)
             | Self::NothingFound => ExitCode::Usage,
             Self::NotStarted(_) => INCOMPLETE,

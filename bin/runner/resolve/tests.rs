@@ -297,6 +297,7 @@ fn every_option_changes_the_request() {
         };
         let needed = match name {
             "baseline-ok" => "--baseline=/b",
+            "markdown" => "--against=last",
             "shard-count" | "shard-run" => "--shard-count=8 --shard-run=1",
             _ => "GITHUB_ACTIONS=true GITHUB_WORKSPACE=/w",
         };

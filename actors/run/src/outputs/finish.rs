@@ -118,7 +118,7 @@ impl ClosingOutputs {
 
     fn write_documents(&mut self) {
         self.conclude(FinalEventStage::Document);
-        self.recording.write_page(&self.last_event());
+        self.recording.write_analysis(&self.last_event());
     }
 
     /// Rewrites the documents until no new report fails. This terminates because each report fails

@@ -3,6 +3,7 @@
 //! [`ReporterSet`] creates the reporters requested by [`OutputOptions`](flotilla_plan::request::OutputOptions), whether
 //! for a normal run, a run that cannot start, or a replay. [`ReporterSet::finish`] finishes them.
 
+mod comparison;
 mod console;
 mod finish;
 mod page;
@@ -10,6 +11,7 @@ mod recording;
 mod relay;
 mod reporters;
 
+pub use self::comparison::ComparisonOutputs;
 pub(crate) use self::console::{is_brief, print_crash};
 pub use self::console::{keys, shown};
 pub use self::finish::{FinishedOutputs, wait_for_interrupt};

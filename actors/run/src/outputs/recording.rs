@@ -1,8 +1,9 @@
 //! A run's event log and its destinations: the run record, the `--events` file, and the HTML page
-//! rendered from the record.
+//! and the comparison that are rendered from the record.
 
 use std::cell::RefCell;
 use std::env::consts::{ARCH, OS};
+use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -18,10 +19,13 @@ use flotilla_report::record::{
     EventEncoder, EventLogReader, EventLogWriter, RecordError, RecordFile, RecordStore, RunInfo,
     RunRef, UnfinishedLog, text_of,
 };
-use flotilla_report::{EarlierRun, ReportError, ReportFiles, ReportPage, RunAnalysis};
+use flotilla_report::{
+    AnalysisReports, EarlierRun, ReportError, ReportFiles, ReportPage, RunAnalysis,
+};
 use flotilla_suites::has_suite;
 use tempfile::TempDir;
 
+use super::comparison::ComparisonOutputs;
 use super::console::novelty;
 use super::page::PendingHtmlReport;
 
@@ -86,6 +90,8 @@ pub struct EventRecording {
     /// The `--events` path, and its open file until the log writer takes it.
     events: Option<(PathBuf, Option<Box<dyn Write + Send>>)>,
     page: Option<PendingHtmlReport>,
+    /// The run that `--against` names, and where the comparison goes, until that is written.
+    comparison: Option<(EventLogReader, ComparisonOutputs)>,
     /// What the page shows, once the record has been read.
     page_data: Option<ReportPage>,
     /// The results before this run, from which the page tells whether a failure is new.
@@ -136,6 +142,28 @@ impl EventRecording {
         recording
     }
 
+    /// Opens the run that `--against` names, if any, before this run becomes the last one in `store`.
+    ///
+    /// # Errors
+    /// There is no such run, or the comparison cannot be written.
+    pub fn open_earlier_run(
+        &mut self,
+        outputs: &OutputOptions,
+        store: Option<RecordStore>,
+        files: &mut ReportFiles,
+    ) -> Result<(), ReportError> {
+        let Some(name) = &outputs.live.against else {
+            return Ok(());
+        };
+        let earlier = match (RunRef::from(name.as_os_str().to_owned()), store) {
+            (RunRef::File(path), _) => EventLogReader::open(&path)?,
+            (run, Some(store)) => store.open(&run)?,
+            (run, None) => return Err(RecordError::NoSuchRun(run.to_string()).into()),
+        };
+        self.comparison = Some((earlier, ComparisonOutputs::reserve(outputs, files)?));
+        Ok(())
+    }
+
     /// Starts the log and returns the reporter that feeds it, or `None` if it has no destination.
     /// The new record replaces record number `replaced`.
     pub(super) fn start(
@@ -154,7 +182,7 @@ impl EventRecording {
             }
             self.replaced = replaced;
         }
-        if record.is_none() && self.page.is_some() {
+        if record.is_none() && (self.page.is_some() || self.comparison.is_some()) {
             match self.create_temporary_record() {
                 Ok(file) => record = Some(file),
                 Err(error) => self.record_problem = Some(error.to_string()),
@@ -177,7 +205,7 @@ impl EventRecording {
         }
     }
 
-    /// Creates a record that only serves to render the page.
+    /// Creates a record that only serves to render the page or the comparison.
     fn create_temporary_record(&mut self) -> Result<RecordFile, RecordError> {
         let dir = private_temp_dir(".flotilla-record-")
             .map_err(|error| RecordError::Write(std::env::temp_dir(), error))?;
@@ -245,26 +273,43 @@ impl EventRecording {
         }
     }
 
-    /// Writes the HTML page, if one was requested, with `last` as the final event. Only the first call reads the
-    /// record.
-    pub(super) fn write_page(&mut self, last: &Event) {
-        let (Some(file), EventKind::RunFinished(end)) = (&self.page, &last.kind) else {
-            return;
-        };
-        if self.page_data.is_none() && !file.is_lost() {
-            match self.read_page(last) {
-                Ok(None) => file.give_up(&"the run could not be recorded"),
-                Ok(page) => self.page_data = page,
-                Err(error) => file.give_up(&error),
+    /// Writes the HTML page and the comparison, if they were requested, with `last` as the final
+    /// event. Only the first call reads the record.
+    pub(super) fn write_analysis(&mut self, last: &Event) {
+        let (earlier, mut comparison) = self.comparison.take().unzip();
+        let is_page_due = |file: &PendingHtmlReport| self.page_data.is_none() && !file.is_lost();
+        if earlier.is_some() || self.page.as_ref().is_some_and(is_page_due) {
+            let give_up = |reason: &dyn Display| {
+                self.page.as_ref().inspect(|file| file.give_up(reason));
+                comparison
+                    .as_ref()
+                    .inspect(|outputs| outputs.give_up(reason));
+            };
+            match self.analyze(last, earlier) {
+                Ok(Some(reports)) if reports.page.is_some() || self.page.is_none() => {
+                    self.page_data = reports.page;
+                    if let Some((outputs, text)) = comparison.as_mut().zip(reports.comparison) {
+                        outputs.write(&text);
+                    }
+                }
+                Ok(_) => give_up(&"the run could not be recorded"),
+                Err(error) => give_up(&error),
             }
         }
-        if let Some(page) = &mut self.page_data {
+        if let (Some(file), Some(page), EventKind::RunFinished(end)) =
+            (&self.page, &mut self.page_data, &last.kind)
+        {
             file.write(&page.html(end));
         }
     }
 
-    /// Reads the page's data from the record. Returns `None` if the record is missing or incomplete.
-    fn read_page(&self, last: &Event) -> Result<Option<ReportPage>, RecordError> {
+    /// Reads the record, and compares it with the `chosen` run or the previous one. Returns `None`
+    /// if the record is missing or incomplete.
+    fn analyze(
+        &self,
+        last: &Event,
+        chosen: Option<EventLogReader>,
+    ) -> Result<Option<AnalysisReports>, RecordError> {
         let (Some(store), Some(number), Some(tail)) = (&self.store, self.number, &self.tail) else {
             return Ok(None);
         };
@@ -274,9 +319,13 @@ impl EventRecording {
         let mut reader = store
             .open(&RunRef::Number(number))?
             .ending_with(tail.last_line(last));
-        let mut analysis = RunAnalysis::start(&reader, EarlierRun::Previous(Some(store)), true)?;
+        let earlier = match chosen {
+            Some(chosen) => EarlierRun::Chosen(chosen.into()),
+            None => EarlierRun::Previous(Some(store)),
+        };
+        let mut analysis = RunAnalysis::start(&reader, earlier, self.page.is_some())?;
         reader.play(&mut |event| analysis.note(event, &|report| novelty(&self.known, report)))?;
-        Ok(analysis.finish(&reader)?.page)
+        analysis.finish(&reader).map(Some)
     }
 
     /// Writes the last line of the record. Returns the record's number and, if it is missing or

@@ -361,6 +361,7 @@ pub fn report_files(request: &RunRequest) -> ReportFiles {
             .selection
             .test_list
             .iter()
+            .chain(&request.outputs.live.against)
             .flat_map(std::path::absolute)
             .filter(|list| list.is_file()),
     );
@@ -372,13 +373,10 @@ pub fn report_files(request: &RunRequest) -> ReportFiles {
 pub fn discard_old(request: &RunRequest) {
     let mut files = report_files(request);
     reserve_list(&request.outputs, &mut files);
-    let page = request
-        .outputs
-        .live
-        .html
-        .clone()
-        .filter(|path| check_output_name(path).is_ok());
-    for path in request.outputs.reports.paths().chain(&page) {
+    let live = &request.outputs.live;
+    let analyses = live.html.iter().chain(&live.markdown);
+    let analyses = analyses.filter(|path| check_output_name(path).is_ok());
+    for path in request.outputs.reports.paths().chain(analyses) {
         if path.is_file()
             && let Ok(file) = files.reserve_file(path)
         {

@@ -196,6 +196,8 @@ impl<'a> ReporterInputs<'a> {
         if let Some(error) = reporters.errors.drain(..).next() {
             return Err(error);
         }
+        let store = plan.for_run.history.as_ref().map(RunHistory::store);
+        recording.open_earlier_run(outputs, store, &mut reporters.files)?;
         reporters.add_recording(recording, || self.encoder());
         Ok(reporters)
     }

@@ -19,10 +19,12 @@ use flotilla_report::printable::on_one_line;
 use flotilla_report::record::{EventLogReader, RecordError, RunRef};
 use flotilla_report::terminal::ColorChoice;
 use flotilla_report::{
-    AnalysisReports, EarlierRun, GithubEnvironment, ProgressStyle, ReportFile, ReportFiles,
-    ReporterContext, RunAnalysis, ScoreAccumulator, ShowOutputOption, VerdictMatrix, run_title,
+    AnalysisReports, EarlierRun, ProgressStyle, ReportFiles, ReporterContext, RunAnalysis,
+    ScoreAccumulator, ShowOutputOption, VerdictMatrix, run_title,
 };
-use flotilla_run::outputs::{PendingHtmlReport, ReporterSet, check_output_name, shown};
+use flotilla_run::outputs::{
+    ComparisonOutputs, PendingHtmlReport, ReporterSet, check_output_name, shown,
+};
 use flotilla_suites::RepeatSettings;
 use flotilla_suites::expectations::KNOWN_FAILURES;
 use flotilla_suites::expectations::update::HEADING;
@@ -69,7 +71,8 @@ pub struct ReplayArgs {
     /// Open the HTML report in a browser.
     #[arg(long, help_heading = heading::REPORTS)]
     open: bool,
-    /// Show the changes since this run in the HTML report and the job summary.
+    /// Show the changes since this run: in the HTML report, the job summary and --markdown, or else
+    /// on standard output.
     ///
     /// Without it, the HTML report uses the previous run with the same command line or, failing that, the same
     /// configuration.
@@ -154,16 +157,9 @@ pub fn replay(records: &RecordedRuns, args: &ReplayArgs) -> Result<ExitCode, Com
         .log_path()
         .map(|path| files.reserve_file(path))
         .transpose()?;
-    let markdown = args
-        .markdown
-        .as_ref()
-        .map(|path| files.reserve_file(path))
-        .transpose()?;
+    let mut comparison = ComparisonOutputs::reserve(&outputs, &mut files)?;
     let reporters = reporters(&outputs, &context, &reader, repeats, files)?;
     let mut analysis = match against {
-        Some(_) if page.is_none() && markdown.is_none() && outputs.github.is_none() => {
-            return Err(CommandError::UnusedAgainst);
-        }
         Some(chosen) => Some(RunAnalysis::start(
             &reader,
             EarlierRun::Chosen(chosen.into()),
@@ -214,12 +210,8 @@ pub fn replay(records: &RecordedRuns, args: &ReplayArgs) -> Result<ExitCode, Com
     let mut code = reader.brief().conclusion.exit_code;
     if let Some(EventKind::RunFinished(end)) = last.map(|event| event.kind) {
         if let Some(analysis) = analysis {
-            let files = AnalysisFiles {
-                page: page.as_ref(),
-                markdown,
-                github: outputs.github.as_ref(),
-            };
-            files.write(analysis.finish(&reader), &end);
+            let comparison = args.against.is_some().then_some(&mut comparison);
+            write_analysis(analysis.finish(&reader), &end, page.as_ref(), comparison);
         }
         let recorded_omission_count = end.omissions.len();
         let finished = actix_rt::System::new().block_on(reporters.finish(*end));
@@ -239,44 +231,25 @@ pub fn replay(records: &RecordedRuns, args: &ReplayArgs) -> Result<ExitCode, Com
     Ok(code)
 }
 
-/// Where the reports of a [`RunAnalysis`] go.
-struct AnalysisFiles<'a> {
-    page: Option<&'a PendingHtmlReport>,
-    markdown: Option<ReportFile>,
-    github: Option<&'a GithubEnvironment>,
-}
-
-impl AnalysisFiles<'_> {
-    /// Writes the reports, or prints why they could not be created. Call this before the other
-    /// reporters finish, because the comparison must come first in GitHub's job summary.
-    fn write(&self, reports: Result<AnalysisReports, RecordError>, end: &RunEnd) {
-        let AnalysisReports { page, comparison } = match reports {
-            Ok(reports) => reports,
-            Err(error) => return self.give_up(&error),
-        };
-        if let Some((file, mut page)) = self.page.zip(page) {
-            file.write(&page.html(end));
+/// Writes the reports of a [`RunAnalysis`], or prints why they could not be created.
+fn write_analysis(
+    reports: Result<AnalysisReports, RecordError>,
+    end: &RunEnd,
+    page: Option<&PendingHtmlReport>,
+    comparison: Option<&mut ComparisonOutputs>,
+) {
+    match reports {
+        Ok(reports) => {
+            if let Some((file, mut page)) = page.zip(reports.page) {
+                file.write(&page.html(end));
+            }
+            if let Some((outputs, text)) = comparison.zip(reports.comparison) {
+                outputs.write(&text);
+            }
         }
-        let Some(comparison) = comparison else {
-            return;
-        };
-        if let Some(file) = &self.markdown {
-            file.write_or_warn(comparison.as_bytes());
-        }
-        if let Some(step) = self.github {
-            step.append_summary(&comparison);
-        }
-    }
-
-    fn give_up(&self, error: &RecordError) {
-        if let Some(file) = self.page {
-            file.give_up(error);
-        }
-        if let Some(file) = &self.markdown {
-            file.give_up(error);
-        }
-        if self.page.is_none() && self.markdown.is_none() {
-            notice!("runner: warning: the job summary has no comparison: {error}");
+        Err(error) => {
+            page.inspect(|file| file.give_up(&error));
+            comparison.inspect(|outputs| outputs.give_up(&error));
         }
     }
 }
@@ -421,6 +394,7 @@ impl ReplayArgs {
             },
             live: LiveOptions {
                 html: self.html.clone(),
+                markdown: self.markdown.clone(),
                 ..LiveOptions::default()
             },
             opens_html: self.open,

@@ -162,6 +162,15 @@ option_group! {
         #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "list_format", "cat", "debugger"])]
         pub html: Option<PathBuf> [command_line_only],
 
+        /// Show the changes since this recorded run or event log: in the HTML report, the job
+        /// summary and --markdown, or else on standard output.
+        #[arg(long, value_name = "RUN", conflicts_with_all = ["list", "list_format", "cat", "debugger"])]
+        pub against: Option<PathBuf> [command_line_only],
+
+        /// Write the comparison with --against to this file, as in the job summary.
+        #[arg(long, value_name = "FILE", requires = "against")]
+        pub markdown: Option<PathBuf> [command_line_only],
+
         /// Stream run events to this file, one JSON object per line. If FILE is '-', events go to
         /// standard output and all other output goes to standard error.
         #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "list_format", "cat", "debugger"])]
@@ -189,7 +198,8 @@ impl OutputOptions {
 
     /// Returns the report files that the run writes, as the user specified them.
     pub fn files(&self) -> impl Iterator<Item = &PathBuf> {
-        let live = [&self.live.html, &self.live.events].into_iter().flatten();
+        let live = [&self.live.html, &self.live.markdown, &self.live.events];
+        let live = live.into_iter().flatten();
         self.reports
             .paths()
             .chain(&self.reports.conformance)

@@ -17,6 +17,9 @@ pub enum ReportError {
         /// The underlying error.
         source: io::Error,
     },
+    /// The run to compare with cannot be opened.
+    #[error("--against: {0}")]
+    EarlierRun(#[from] crate::record::RecordError),
     /// Two reports have the same destination.
     #[error("cannot write two reports to one file: {} and {}", first.display(), second.display())]
     Shared {
@@ -73,6 +76,7 @@ impl ReportError {
             | Self::SuspiciousName(..)
             | Self::NotPlainListName(_)
             | Self::OutsideList(_)
+            | Self::EarlierRun(_)
             | Self::OtherList(..) => ExitCode::Usage,
         }
     }
