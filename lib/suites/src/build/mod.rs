@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use flotilla_messages::case::normalize;
 use flotilla_messages::{CommandArg, TestProgram};
 use flotilla_options::key;
+use flotilla_os::files::program_file;
 
 pub use self::binaries::GoogleTestSuite;
 pub use self::names::{BuildNames, BuildSelection};
@@ -196,29 +197,38 @@ impl BuildUnderTest {
         Ok(())
     }
 
-    /// Checks that `path` exists, if it is the path to which a configured program was
-    /// [redirected](Placement::Moved). The user never wrote that path, so the error explains which settings
-    /// it was derived from.
+    /// Checks that `path` exists and replaces only one program, if it is the path to which a
+    /// configured program was [redirected](Placement::Moved). The user never wrote that path, so the
+    /// error explains which settings it was derived from.
     ///
     /// # Errors
-    /// [`OpenError::NoMovedProgram`]
+    /// [`OpenError::NoMovedProgram`], [`OpenError::SameMovedProgram`]
     pub fn check_moved(&self, path: &Path) -> Result<(), OpenError> {
-        let file = flotilla_os::files::program_file(path);
-        let is_there = |program: &&NamedProgram| matches!(&program.placement, Placement::Moved(to) if flotilla_os::files::program_file(to) == file);
-        let moved = self
+        let file = program_file(path);
+        let is_there = |program: &&NamedProgram| matches!(&program.placement, Placement::Moved(to) if program_file(to) == file);
+        let programs = self
             .engine
             .iter()
             .chain(&self.shell_dir)
-            .chain(&self.binaries)
-            .find(is_there);
-        match moved.zip(self.chosen_dir.as_ref()) {
-            Some((program, dir)) if !file.exists() => Err(OpenError::NoMovedProgram {
-                path: path.trim_prefix(&self.root).into(),
-                build: dir.text().into(),
-                program: program.setting.text.clone(),
-                key: program.setting.key,
+            .chain(&self.binaries);
+        let mut moved = programs.filter(is_there).map(|program| &program.setting);
+        let Some((program, dir)) = moved.next().zip(self.chosen_dir.as_ref()) else {
+            return Ok(());
+        };
+        let (path, build) = (path.trim_prefix(&self.root).into(), dir.text().into());
+        match moved.find(|other| other.path != program.path) {
+            Some(other) => Err(OpenError::SameMovedProgram {
+                path,
+                build,
+                programs: [program.text.clone(), other.text.clone()],
             }),
-            _ => Ok(()),
+            None if !file.exists() => Err(OpenError::NoMovedProgram {
+                path,
+                build,
+                program: program.text.clone(),
+                key: program.key,
+            }),
+            None => Ok(()),
         }
     }
 }
@@ -236,7 +246,7 @@ const DEFAULT_DIRS: [&str; 2] = ["out", "build"];
 /// `.cmd` may be omitted.
 pub fn program_at(root: &Path, path: &Path) -> TestProgram {
     let path = normalize(&root.join(path));
-    let completed = flotilla_os::files::program_file(&path);
+    let completed = program_file(&path);
     // Do not append `.exe` to a script such as `engine.js`, which `--command-prefix` may run.
     let is_exact = path.extension().is_some() && path.is_file();
     TestProgram::Shell(CommandArg::below(

@@ -4,16 +4,13 @@
 //!
 //! - A program's path is used as it is if it is inside the selected directory, or if its setting has at least
 //!   the precedence of the directory's setting.
-//! - Otherwise, a program inside the build directory of the lower-precedence settings is redirected to the
-//!   same relative path in the selected directory.
 //! - The built-in shell and an engine in `PATH` are accepted if a suite uses `{build}`, because they may just
 //!   be interpreters for files in the build.
-//! - Anything else is a conflict, because the run would not test the build that the user selected.
+//! - Any other program moves to the longest tail of its path whose directory exists in the selected one.
+//!   A shorter tail is never tried, since it may be another program.
 
-use std::cmp::Reverse;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
-use flotilla_messages::OperatingSystem;
 use flotilla_messages::case::normalize;
 use flotilla_options::{OptionKey, Origin, SourcedValue, key};
 use flotilla_os::PathExt;
@@ -70,10 +67,6 @@ impl PathSetting {
 #[derive(Debug)]
 pub(super) struct ChosenDirectory {
     setting: PathSetting,
-    /// The file whose presence identifies a build directory, in layouts where `outdir` may contain several builds.
-    marker: Option<PathBuf>,
-    /// The directories in which the layout has its builds by default.
-    defaults: [&'static str; 2],
     /// Whether programs can be redirected into this directory. False for a V8 `outdir` in which no build was
     /// found: V8's oldest builds have no configuration file, and their architecture and mode come from the
     /// name of `shell-dir`.
@@ -105,21 +98,11 @@ impl ChosenDirectory {
             .into_iter()
             .chain(shell_dir.cloned())
             .max_by_key(|dir| dir.origin)?;
-        let (marker, defaults) = match location.layout {
-            TreeLayout::Plain => (None, DEFAULT_DIRS),
-            TreeLayout::V8 => (Some(V8_BUILD_CONFIG.into()), ["out", "out.gn"]),
-            TreeLayout::Node => {
-                let engine = OperatingSystem::HOST.program(location.engine_name.as_ref());
-                (Some(engine.into_owned()), DEFAULT_DIRS)
-            }
-        };
         Some(Self {
             takes_programs: location.layout != TreeLayout::V8
                 || location.dir.is_some()
                 || setting.key == SHELL_DIR,
             setting,
-            marker,
-            defaults,
         })
     }
 
@@ -129,63 +112,26 @@ impl ChosenDirectory {
     }
 
     pub fn contains(&self, path: &Path) -> bool {
-        path_inside(path, &self.setting.path).is_some()
+        is_inside(path, &self.setting.path)
     }
 
-    /// Returns the equivalent of `program` in this directory, if `program` is inside a build directory that
-    /// lower-precedence settings specify.
-    fn counterpart(&self, program: &PathSetting, options: &TreeOptions) -> Option<PathBuf> {
-        let mut dirs = self.weaker_dirs(program, options).into_iter();
-        let inside = dirs.find_map(|dir| {
-            let inside = path_inside(&program.path, &dir)?;
-            // The overridden directory may contain several builds, such as out/x64.release and out/x64.debug.
-            // The program's path is then taken relative to its own build.
-            let is_build = |dir: &Path| {
-                self.marker
-                    .as_ref()
-                    .is_some_and(|file| dir.join(file).is_file())
-            };
-            let own_build = inside.ancestors().find(|build| is_build(&dir.join(build)));
-            Some(match own_build {
-                Some(build) if is_build(&self.setting.path) => inside.trim_prefix(build).to_owned(),
-                _ => inside,
-            })
-        });
-        // `shell-dir` is itself a build directory, so if no other one contains it, it maps to this directory.
-        let inside = inside.or((program.key == SHELL_DIR).then(PathBuf::new))?;
-        self.takes_programs
-            .then(|| normalize(&self.setting.path.join(inside)))
-    }
-
-    /// Returns the build directories that this directory overrides, and that `program` may have been configured for.
-    ///
-    /// These are the lower-precedence values of `outdir` and `shell-dir`, and the layout's defaults unless an
-    /// `outdir` already applied when the program was configured. Values of the same key as this directory
-    /// come first, and each group is sorted by decreasing precedence.
-    fn weaker_dirs(&self, program: &PathSetting, options: &TreeOptions) -> Vec<PathBuf> {
-        let mut dirs = Vec::new();
-        for key in [OUTDIR, SHELL_DIR]
-            .into_iter()
-            .filter(|key| *key != program.key)
-        {
-            let values = options
-                .origins
-                .values(key)
-                .filter(|dir| dir.origin < self.setting.origin);
-            let mut values =
-                Vec::from_iter(values.filter_map(|dir| Some((dir.origin, dir.value.as_str()?))));
-            if key == OUTDIR && values.iter().all(|(origin, _)| *origin > program.origin) {
-                values.extend(self.defaults.map(|dir| (Origin::Default, dir)));
-            }
-            let rank = |origin| (key != self.setting.key, Reverse(origin));
-            dirs.extend(
-                values
-                    .into_iter()
-                    .map(|(origin, dir)| (rank(origin), normalize(&options.root.join(dir)))),
-            );
-        }
-        dirs.sort();
-        dirs.into_iter().map(|(_, dir)| dir).collect()
+    /// Returns the path in this directory that takes the place of `program`.
+    fn counterpart(&self, program: &PathSetting, root: &Path) -> PathBuf {
+        let parts = program.path.trim_prefix(root).components();
+        let parts = Vec::from_iter(parts.filter(|part| matches!(part, Component::Normal(_))));
+        // All of `shell-dir` is a directory.
+        let dir_count = parts
+            .len()
+            .saturating_sub(usize::from(program.key != SHELL_DIR));
+        let (dirs, file) = parts.split_at(dir_count);
+        let chosen = &self.setting.path;
+        let mut tails =
+            (0..dirs.len()).map(|start| chosen.join(PathBuf::from_iter(&dirs[start..])));
+        let mut path = tails
+            .find(|dir| dir.is_dir())
+            .unwrap_or_else(|| chosen.clone());
+        path.extend(file);
+        path
     }
 
     /// Whether this directory or its `bin` contains a file with the same name as `program`. If so, `program`
@@ -236,18 +182,21 @@ fn v8_build(
     }
 }
 
-/// Returns `path` relative to `dir`, if it is inside `dir` either literally or after resolving symlinks.
-fn path_inside(path: &Path, dir: &Path) -> Option<PathBuf> {
-    if let Ok(inside) = path.strip_prefix(dir) {
-        return Some(inside.into());
-    }
-    Some(
-        path.real_path()
-            .ok()?
-            .strip_prefix(dir.real_path().ok()?)
-            .ok()?
-            .into(),
-    )
+/// Whether `path` is inside `dir`, either literally or after resolving symlinks.
+fn is_inside(path: &Path, dir: &Path) -> bool {
+    let real = || Some(path.real_path().ok()?.starts_with(dir.real_path().ok()?));
+    path.starts_with(dir) || real() == Some(true)
+}
+
+/// Whether a program is in a default build directory, or in one that any setting names.
+fn is_in_some_build(program: &Path, options: &TreeOptions) -> bool {
+    let named = [OUTDIR, SHELL_DIR].map(|key| options.origins.values(key));
+    let named = named
+        .into_iter()
+        .flatten()
+        .filter_map(|dir| dir.value.as_str());
+    let mut dirs = named.chain(DEFAULT_DIRS);
+    dirs.any(|dir| is_inside(program, &normalize(&options.root.join(dir))))
 }
 
 /// How a configured program is reconciled with the selected build directory.
@@ -285,11 +234,16 @@ impl NamedProgram {
                 Placement::Stays
             }
             Some(_) if setting.path.is_empty() => Placement::Interpreter,
-            Some(dir) if let Some(path) = dir.counterpart(&setting, options) => {
-                Placement::Moved(path)
-            }
-            Some(dir) if is_engine && is_in_path && !dir.has_namesake(&setting.path) => {
+            Some(dir)
+                if is_engine
+                    && is_in_path
+                    && !dir.has_namesake(&setting.path)
+                    && !is_in_some_build(&setting.path, options) =>
+            {
                 Placement::Interpreter
+            }
+            Some(dir) if dir.takes_programs => {
+                Placement::Moved(dir.counterpart(&setting, &options.root))
             }
             Some(_) => Placement::Conflict,
         };

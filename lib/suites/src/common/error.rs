@@ -131,6 +131,19 @@ pub enum OpenError {
         /// The key of the program's setting.
         key: OptionKey,
     },
+    /// Two configured programs were redirected to the same file in the selected build directory.
+    #[error(
+        "{} would take the place of both {} and {}, because of {build}\nhelp: name that build's programs in a profile",
+        .path.display(), .programs[0], .programs[1]
+    )]
+    SameMovedProgram {
+        /// The file.
+        path: PathBuf,
+        /// The setting that selects the build, with its origin.
+        build: String,
+        /// The settings that specify the programs, with their origins.
+        programs: [String; 2],
+    },
     /// No variant or alias has this name.
     #[error(
         "unknown variant '{name}'{}\n    variants: {}\n    aliases: {}{}",
@@ -378,6 +391,7 @@ impl OpenError {
             | Self::SeveralBuilds { .. }
             | Self::SameName { .. }
             | Self::SameBinaryName(_)
+            | Self::SameMovedProgram { .. }
             | Self::OptionFile { .. }
             | Self::Option { .. } => ExitCode::Usage,
             Self::NoTestRoot(_)
