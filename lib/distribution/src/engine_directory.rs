@@ -13,6 +13,9 @@
 //!
 //! - Sibling builds, such as `out/debug` beside `out/release`. A directory is a sibling build if it contains a
 //!   program with the engine's name, or if both builds have a `CMakeCache.txt`, `build.ninja` or `config.status`.
+//! - Builds inside the engine's, such as `build/tests/debug`. Such a directory has one of those
+//!   files, and a program at the engine's relative path. Others, such as CMake's `_deps`, are parts
+//!   of the engine's build.
 //! - `CMakeFiles` in the engine's top-level directory.
 //! - Cargo's `deps`, `build`, `incremental` and `.fingerprint`, and its other profiles.
 //!
@@ -78,7 +81,7 @@ fn is_intermediate(dir: &Path, parent: &Path, engines: &[PathBuf]) -> bool {
         || is_cargo_profile(dir)
         || engines
             .iter()
-            .any(|engine| is_sibling_build(dir, parent, engine))
+            .any(|engine| is_sibling_build(dir, parent, engine) || is_nested_build(dir, engine))
 }
 
 /// Whether `dir` is like `target/release` or `target/TRIPLE/release`.
@@ -105,6 +108,14 @@ fn is_sibling_build(dir: &Path, parent: &Path, engine: &Path) -> bool {
     }
     dir.join(in_build).is_file()
         || (contains_any(dir, &BUILD_FILES) && contains_any(&own_build, &BUILD_FILES))
+}
+
+/// Whether `dir` is another build inside that of `engine`, like `build/tests/debug` in `build`.
+fn is_nested_build(dir: &Path, engine: &Path) -> bool {
+    let mut in_builds = dir
+        .ancestors()
+        .filter_map(|build| engine.strip_prefix(build).ok());
+    contains_any(dir, &BUILD_FILES) && in_builds.any(|in_build| dir.join(in_build).is_file())
 }
 
 /// Whether `dir` has an entry with one of these names.
