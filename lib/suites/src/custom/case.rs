@@ -217,8 +217,7 @@ impl PreparedCustomTest {
         };
         let root = &suite.placeholder_values.root;
         let read_error = ReadError::at(path);
-        let of_records = test.record.iter().flat_map(|record| &*record.judges);
-        let mut judges = of_records.chain([&config.judge]);
+        let mut judges = suite.judges(test).iter();
         if config.directive_prefix.is_none() && !judges.any(JudgeConfig::reads_source) {
             // Check that the file can be opened anyway. Given a pipe, the program would block until
             // its timeout. Given an unreadable file, it would fail, which could be mistaken for the
@@ -322,14 +321,6 @@ impl PreparedCustomTest {
         }
     }
 
-    /// Returns the test's judges. The first is the main one, and any others are alternatives.
-    fn judges<'a>(&'a self, test: &'a CustomTest) -> &'a [JudgeConfig] {
-        match &test.record {
-            Some(record) => &record.judges,
-            None => std::slice::from_ref(&self.suite.config.judge),
-        }
-    }
-
     fn crash_rule(&self, judge: &JudgeConfig) -> CrashRule {
         judge.crashes.unwrap_or(self.suite.run.rules.crashes)
     }
@@ -343,7 +334,7 @@ impl PreparedCustomTest {
     ) -> Result<StartMethod, TestError> {
         let suite = &self.suite;
         let config = &suite.config;
-        let judge = &self.judges(test)[0];
+        let judge = &self.suite.judges(test)[0];
         let mut start = StartMethod {
             program: TestProgram::Builtin,
             args: Vec::new(),
@@ -410,7 +401,7 @@ impl PreparedCustomTest {
         replacements: Vec<OutputReplacement>,
         context: &CaseContext<'_>,
     ) -> Result<(Judge, TestExpectation), TestError> {
-        let judges = self.judges(test);
+        let judges = self.suite.judges(test);
         let judge = &judges[0];
         let mut expectation = self.expectation(context);
         let mut checks = self.checks(test, judge)?;
@@ -525,7 +516,7 @@ impl PreparedTest for PreparedCustomTest {
         let start = self.start(test, command, &values)?;
         self.check_arguments_fit(&start, override_command.is_some(), &context)?;
         let (judge, expectation) = self.judging(test, &start, replacements, &context)?;
-        let judge_config = &self.judges(test)[0];
+        let judge_config = &self.suite.judges(test)[0];
 
         let seed = context.seed;
         let slow = context.outcomes.has(Outcomes::SLOW);

@@ -90,13 +90,15 @@ pub struct ServiceConfig {
     pub ports: usize,
 }
 
-/// A different command or additional replacements for some of the tests.
+/// A different command or judge, or additional replacements, for some of the tests.
 #[derive(Clone, Debug)]
 pub struct CommandOverride {
     /// Patterns that select these tests by file.
     pub files: FilePatterns,
     /// The command that runs each of these tests.
     pub command: Option<ArgsTemplate>,
+    /// How these tests are judged.
+    pub judge: Option<JudgeConfig>,
     /// Replacements that are applied after the suite's.
     pub replacements: Vec<OutputReplacement>,
     /// The byte offset of the table in the file.
@@ -329,7 +331,7 @@ impl CustomSuiteConfig {
             .chain(&self.setup)
             .chain(&self.update)
             .chain(self.service.as_ref().map(|service| &service.command))
-            .chain(self.judge.expected.as_ref().map(|(path, _)| path));
+            .chain(self.expected_files());
         // Flags and variables are not templates, and only have the placeholders of directories.
         let of_expectations = self.expect.iter().flat_map(|table| &table.get_ref().flags);
         let mut values = self
@@ -339,6 +341,16 @@ impl CustomSuiteConfig {
             .chain(of_expectations);
         templates.any(|template| template.has(placeholder))
             || (placeholder == Placeholder::Build && values.any(|value| value.contains("{build}")))
+    }
+
+    /// Returns the paths of the expected files of the suite's judge, and of those of its overrides.
+    pub fn expected_files(&self) -> impl Iterator<Item = &ArgsTemplate> {
+        let of_overrides = self
+            .overrides
+            .iter()
+            .filter_map(|table| table.judge.as_ref());
+        let judges = of_overrides.chain([&self.judge]);
+        judges.filter_map(|judge| Some(&judge.expected.as_ref()?.0))
     }
 
     /// Whether any test may use the option with this key, among those that choose what is tested.
@@ -399,6 +411,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<CustomSuiteConfig, SourceProbl
     let mut of_overrides = raw
         .overrides
         .iter()
+        .filter(|table| table.get_ref().judge.is_none())
         .flat_map(|table| &table.get_ref().replace);
     // A record's judge may supply keys that the defaults lack, so records are checked after
     // merging.
@@ -410,7 +423,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<CustomSuiteConfig, SourceProbl
         )?;
     }
     let list_line = line_finder(text)(raw.list.as_ref().map_or(0, OneOrMany::start));
-    let mut keys: toml::Table = toml::from_str(text).unwrap_or_default();
+    let keys: toml::Table = toml::from_str(text).unwrap_or_default();
     let kind = kind(text, &raw)?;
     let command = test_command(text, &raw)?;
     let path_placeholders = if raw.kind == RawDiscoveryMethod::Files || raw.has_records() {
@@ -437,11 +450,16 @@ fn validate(text: &str, raw: SuiteToml) -> Result<CustomSuiteConfig, SourceProbl
         cwd = Some(Spanned::new(written.span(), template));
     }
     let judge = judge(text, raw.judge, path_placeholders)?;
-    let overrides = raw
-        .overrides
-        .iter()
-        .map(|table| read_override(text, table, stdin.as_ref()));
-    let overrides = overrides.collect::<Result<_, _>>()?;
+    let judge_keys = judge_keys_in(&keys);
+    let mut overrides = Vec::new();
+    for (index, table) in raw.overrides.iter().enumerate() {
+        let own_keys = keys
+            .get("override")
+            .and_then(|tables| tables.get(index)?.as_table());
+        let mut merged = judge_keys.clone();
+        merged.extend(own_keys.map_or_default(judge_keys_in));
+        overrides.push(read_override(text, table, stdin.as_ref(), &merged)?);
+    }
     let mut update = None;
     if let Some(written) = &raw.update {
         let parsed = update.insert(parse_command(text, written, UPDATE_PLACEHOLDERS)?);
@@ -482,10 +500,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<CustomSuiteConfig, SourceProbl
             .directives
             .map(|prefix| prefix.into_inner().trim().to_owned()),
         judge,
-        judge_keys: keys
-            .remove("judge")
-            .and_then(|table| table.try_into().ok())
-            .unwrap_or_default(),
+        judge_keys,
         list_line,
         expect: raw.expect,
         warnings: Vec::new(),
@@ -635,10 +650,24 @@ pub fn judge_of_record(
 ) -> Result<JudgeConfig, String> {
     let mut keys = config.judge_keys.clone();
     keys.extend(own.clone());
+    judge_of_keys(&keys, |raw| check_contradictions(raw, None))
+}
+
+/// Returns the `judge` table of a suite or of an override.
+fn judge_keys_in(table: &toml::Table) -> toml::Table {
+    let judge = table.get("judge").and_then(toml::Value::as_table);
+    judge.cloned().unwrap_or_default()
+}
+
+/// Reads a judge from merged keys, which `check` must accept.
+fn judge_of_keys(
+    keys: &toml::Table,
+    check: impl FnOnce(&RawJudge) -> Result<(), SourceProblem>,
+) -> Result<JudgeConfig, String> {
     // Round-trip through TOML so that the keys mean exactly what they do in a `suite.toml`.
     let text = keys.to_string();
     let raw = toml::from_str(&text).map_err(|error| toml_problem(&error).message)?;
-    check_contradictions(&raw, None)
+    check(&raw)
         .and_then(|()| judge(&text, raw, FILES_PATH_PLACEHOLDERS))
         .map_err(|problem| problem.message)
 }
@@ -664,23 +693,34 @@ fn check_identifies_test(
     Err(SourceProblem::new(written.start(), message))
 }
 
+/// Reads an `[[override]]` table. `judge_keys` are the suite's, merged with the table's own.
 fn read_override(
     text: &str,
     table: &Spanned<RawOverride>,
     stdin: Option<&ArgsTemplate>,
+    judge_keys: &toml::Table,
 ) -> Result<CommandOverride, SourceProblem> {
     let raw = table.get_ref();
     let mut command = None;
     if let Some(written) = &raw.command {
         let parsed = command.insert(parse_command(text, written, FILES_PLACEHOLDERS)?);
         check_identifies_test(written, parsed, stdin, Placeholder::File)?;
-    } else if raw.replace.is_empty() {
-        let message = "this table has no effect: set `command` or `replace`";
+    } else if raw.replace.is_empty() && raw.judge.is_none() {
+        let message = "this table has no effect: set `command`, `judge` or `replace`";
         return Err(SourceProblem::in_value(table, message));
+    }
+    let mut judge = None;
+    if raw.judge.is_some() {
+        let merged = judge_of_keys(judge_keys, |merged| {
+            check_compares_something(merged)?;
+            check_contradictions(merged, merged.replace.first().or(raw.replace.first()))
+        });
+        judge = Some(merged.map_err(|message| SourceProblem::in_value(table, message))?);
     }
     Ok(CommandOverride {
         files: FilePatterns::read(&raw.files)?,
         command,
+        judge,
         replacements: replacements(&raw.replace)?,
         at: table.span().start,
     })

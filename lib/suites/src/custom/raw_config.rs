@@ -51,7 +51,8 @@ pub struct SuiteToml {
     /// The working directory of the tests and of their listing, such as `{build}/tests` [default: the root].
     #[cfg_attr(test, schemars(with = "String"))]
     pub cwd: Option<Spanned<String>>,
-    /// The directory that contains the tests, relative to the suite's directory.
+    /// The directory that contains the tests, relative to the suite's directory. It may start with
+    /// {build} or {root}.
     #[cfg_attr(test, schemars(with = "String"))]
     pub dir: Option<Spanned<String>>,
     /// Flags to pass to every test through the `{flags}` placeholder.
@@ -194,7 +195,7 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for ValueOrList<T> {
     }
 }
 
-/// A different command or additional replacements for some tests.
+/// A different command or judge, or additional replacements, for some tests.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -206,6 +207,11 @@ pub struct RawOverride {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub command: Option<OneOrMany>,
+    /// Keys that replace those of `[judge]` for these tests. If several tables with this key match a
+    /// test, the last one wins.
+    #[serde(default)]
+    #[cfg_attr(test, schemars(with = "RawJudge"))]
+    pub judge: Option<RawJudge>,
     /// Replacements to apply after those in `[judge]`.
     #[serde(default)]
     pub replace: Vec<RawReplacement>,

@@ -12,7 +12,7 @@ use flotilla_os::PathExt;
 use super::case::{
     PreparedCustomTest, absent_stdin_files, files_of_record, overridden_without, stdin_file,
 };
-use super::config::{CommandOverride, CustomSuiteConfig, DiscoveryMethod};
+use super::config::{CommandOverride, CustomSuiteConfig, DiscoveryMethod, JudgeConfig};
 use super::discovery::CustomTest;
 use super::locale;
 use super::records::TestRecords;
@@ -126,7 +126,7 @@ impl CustomSuite {
     fn path_templates(&self) -> Vec<ArgsTemplate> {
         let config = &self.config;
         let mut templates = Vec::from_iter(config.stdin.clone());
-        templates.extend(config.judge.expected.iter().map(|(file, _)| file.clone()));
+        templates.extend(config.expected_files().cloned());
         for command in self.commands() {
             templates.push(command.args.clone());
             if let ResolvedProgram::PerTest(program) = &command.program {
@@ -193,6 +193,17 @@ impl CustomSuite {
     pub fn is_overridden(&self, test: &CustomTest, table: &CommandOverride) -> bool {
         self.file_of(test)
             .is_some_and(|file| table.files.is_match(&file))
+    }
+
+    /// Returns a test's judges. The first is the main one, and any others are alternatives.
+    pub fn judges<'a>(&'a self, test: &'a CustomTest) -> &'a [JudgeConfig] {
+        if let Some(record) = &test.record {
+            return &record.judges;
+        }
+        let tables = self.config.overrides.iter().rev();
+        let mut matching = tables.filter(|table| self.is_overridden(test, table));
+        let of_override = matching.find_map(|table| table.judge.as_ref());
+        std::slice::from_ref(of_override.unwrap_or(&self.config.judge))
     }
 
     /// Returns a test's file as patterns match it.
