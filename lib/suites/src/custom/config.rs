@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
+use flotilla_messages::case::normalize;
 use flotilla_messages::{
     ComparisonMethod, CrashRule, ExitRule, OperatingSystem, OutputComparison, OutputPatterns,
     OutputReplacement, OutputStream, SelfSkipRule, StreamSetup, TestService,
@@ -39,8 +40,8 @@ pub struct CustomSuiteConfig {
     pub cwd: Option<Spanned<ArgsTemplate>>,
     /// The `[[override]]` tables.
     pub overrides: Vec<CommandOverride>,
-    /// The directory of the tests, relative to the suite's directory.
-    pub test_dir: String,
+    /// The directory of the tests, as written. See [`Self::test_dir`].
+    pub dir: String,
     /// Flags for every test.
     pub flags: Vec<String>,
     /// Environment variables for the tests, the list command, setup commands and the service.
@@ -317,10 +318,29 @@ impl CustomSuiteConfig {
         )
     }
 
-    /// Whether `{build}` occurs in a test command, the list command or the working directory.
+    /// Returns the directory of the tests of the suite at `suite_dir`, or `None` if it is in the
+    /// build and there is none.
+    pub fn test_dir(&self, suite_dir: &Path, root: &Path, build: Option<&Path>) -> Option<PathBuf> {
+        let dir = Path::new(&self.dir);
+        let bases = [
+            ("{build}", build),
+            ("{root}", Some(root)),
+            ("{suite}", Some(suite_dir)),
+        ];
+        for (placeholder, base) in bases {
+            if let Ok(inside) = dir.strip_prefix(placeholder) {
+                return Some(normalize(&base?.join(inside)));
+            }
+        }
+        Some(suite_dir.join(dir))
+    }
+
+    /// Whether `{build}` occurs in a test command, the list command, `dir` or `cwd`.
     pub fn needs_build(&self) -> bool {
-        self.commands()
-            .any(|template| template.has(Placeholder::Build))
+        self.dir.contains("{build}")
+            || self
+                .commands()
+                .any(|template| template.has(Placeholder::Build))
     }
 
     /// Whether any setting uses a placeholder.
@@ -338,6 +358,7 @@ impl CustomSuiteConfig {
             .flags
             .iter()
             .chain(self.env.values())
+            .chain([&self.dir])
             .chain(of_expectations);
         templates.any(|template| template.has(placeholder))
             || (placeholder == Placeholder::Build && values.any(|value| value.contains("{build}")))
@@ -473,7 +494,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<CustomSuiteConfig, SourceProbl
         fresh_dir: raw.fresh_dir,
         cwd,
         overrides,
-        test_dir: raw.dir.map(Spanned::into_inner).unwrap_or_default(),
+        dir: raw.dir.map(Spanned::into_inner).unwrap_or_default(),
         flags: raw.flags.into_iter().map(Spanned::into_inner).collect(),
         env: raw
             .env
@@ -809,7 +830,7 @@ fn input(value: &Spanned<String>) -> Result<PathBuf, SourceProblem> {
             "inputs must be relative paths inside the project root",
         ));
     }
-    Ok(flotilla_messages::case::normalize(path))
+    Ok(normalize(path))
 }
 
 /// Rejects keys that do not apply to the suite's kind.

@@ -61,6 +61,13 @@ impl CustomLoader {
         configs.entry(dir.into()).or_insert_with(read).clone()
     }
 
+    /// Returns the normalized directory of the tests of the custom suite at `dir`.
+    pub fn test_dir_at(&self, dir: &Path) -> Option<PathBuf> {
+        let build = self.run.programs.dir();
+        let tests = self.config_at(dir)?.test_dir(dir, self.run.root(), build)?;
+        Some(normalize(&tests))
+    }
+
     /// Like [`Self::config_at`], for a suite that may also be a GoogleTest binary.
     pub fn config_of(&self, dir: &Path, name: &str) -> Option<Arc<CustomSuiteConfig>> {
         match self.binary(name) {
@@ -99,17 +106,14 @@ pub fn has_test_file(dir: &Path, file: &Path) -> bool {
     let Ok((config, _)) = config(&ReadRoot::default(), dir) else {
         return false;
     };
-    let inside = file
-        .strip_prefix(normalize(&dir.join(&config.test_dir)))
-        .ok();
+    let inside = file.strip_prefix(normalize(&dir.join(&config.dir))).ok();
     inside
         .and_then(Path::to_str)
         .is_some_and(|inside| config.has_test_file(inside))
 }
 
-/// Returns what an existing absolute path selects in the suite at `dir`.
-pub fn match_path(config: &CustomSuiteConfig, dir: &Path, path: &Path) -> PathMatch {
-    let tests = normalize(&dir.join(&config.test_dir));
+/// Returns what an existing absolute path selects in a suite whose tests are in `tests`.
+pub fn match_path(config: &CustomSuiteConfig, tests: &Path, path: &Path) -> PathMatch {
     let has_records = config.has_records();
     let keeps_extensions = match config.kind {
         DiscoveryMethod::Files {
@@ -121,7 +125,7 @@ pub fn match_path(config: &CustomSuiteConfig, dir: &Path, path: &Path) -> PathMa
     if tests.starts_with(path) {
         return PathMatch::Inside(vec![TestPattern::All]);
     }
-    let Some(inside) = path.strip_prefix(&tests).ok().and_then(Path::to_slashed) else {
+    let Some(inside) = path.strip_prefix(tests).ok().and_then(Path::to_slashed) else {
         return if has_records {
             PathMatch::Unknown
         } else {
@@ -186,7 +190,7 @@ impl SuiteLoader for CustomLoader {
             } if !is_name => false,
             _ => return None,
         };
-        let tests = normalize(&dir.join(&config.test_dir));
+        let tests = self.test_dir_at(dir)?;
         // A test's name may coincide with the path of a directory or of another test. The name
         // takes precedence.
         let has_name = |file: String| {
@@ -224,7 +228,9 @@ impl SuiteLoader for CustomLoader {
         };
         let dir = binary.map_or(dir, |binary| binary.dir().to_owned());
         let suite_dir = ArgDir::new(root, &dir);
-        let test_dir = ArgDir::new(root, &suite_dir.join(&config.test_dir));
+        // Without the build that it needs, the suite cannot be opened.
+        let test_dir = config.test_dir(suite_dir.path(), root, run.programs.dir());
+        let test_dir = ArgDir::new(root, test_dir.as_deref().unwrap_or(&dir));
 
         let below = |path: &Path| CommandArg::below(root, &normalize(path));
         let placeholder_values = PlaceholderValues {
@@ -403,6 +409,9 @@ pub fn config(root: &ReadRoot, dir: &Path) -> Result<(CustomSuiteConfig, String)
 impl CustomSuiteOpener<'_> {
     /// Finds the tests on disk or runs the program that lists them, and reads their expectations.
     fn open(mut self, opening: &OpenContext<'_>) -> Result<OpenedSuite, OpenError> {
+        if self.config.needs_build() && self.placeholder_values.build.is_none() {
+            return Err(self.no_value(Placeholder::Build));
+        }
         if !self.test_dir.path().is_dir() {
             let shown = self.test_dir.path().display();
             return Err(self.refuse(format!("no such directory: {shown}")));

@@ -162,8 +162,12 @@ impl Project {
     /// Returns what an existing absolute path selects in a suite, if that has a `suite.toml`.
     pub fn match_path(&self, suite: &str, path: &Path) -> PathMatch {
         let dir = self.run.test_root.join(suite);
-        match self.custom.config_at(&dir) {
-            Some(config) => custom::match_path(&config, &dir, path),
+        match self
+            .custom
+            .config_at(&dir)
+            .zip(self.custom.test_dir_at(&dir))
+        {
+            Some((config, tests)) => custom::match_path(&config, &tests, path),
             None => PathMatch::Outside,
         }
     }
@@ -189,9 +193,7 @@ impl Project {
             dirs.push(root.to_path_buf());
         }
         for dir in suites.iter().map(|suite| self.run.test_root.join(suite)) {
-            if let Some(config) = self.custom.config_at(&dir) {
-                dirs.push(normalize(&dir.join(&config.test_dir)));
-            }
+            dirs.extend(self.custom.test_dir_at(&dir));
             dirs.push(dir);
         }
         dirs.extend(Vec::from_iter(dirs.iter().flat_map(|dir| dir.real_path())));
