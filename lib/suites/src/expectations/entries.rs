@@ -78,8 +78,9 @@ pub struct ExpectationEntry {
     pub message: Option<String>,
     /// Whether the entry's line in a plain list ends in a comment.
     pub has_comment: bool,
-    /// If the text is the path of a test's file, the full name of that test.
-    pub test: Option<String>,
+    /// If the text is the path of a test's file, the full name of that test in each suite that runs
+    /// the file.
+    pub tests: Vec<String>,
     /// Prefixes of test names, within the suite, that the entry does not apply to.
     pub except: Vec<String>,
     /// The expectation for subtests. If set, the entry does not affect the outcome of the test as a
@@ -100,9 +101,10 @@ impl ExpectationEntry {
 
     /// Returns whether the entry can match more than one test.
     pub fn is_pattern(&self) -> bool {
-        !self.quoted
-            && self.test.is_none()
-            && (self.text.contains('*') || self.text.ends_with('/') || !self.text.contains('/'))
+        if self.quoted || !self.tests.is_empty() {
+            return self.tests.len() > 1;
+        }
+        self.text.contains('*') || self.text.ends_with('/') || !self.text.contains('/')
     }
 
     /// Returns whether the entry is the name of a test. The name of a WPT file stands for all of
@@ -255,23 +257,24 @@ impl ExpectationsFile {
         }
     }
 
-    /// Resolves entries that are file paths, such as `test/s/a.sh`, to tests. `test_of` maps a path
-    /// to the full name of its test. JavaScript files are matched by name and need no resolving.
-    pub fn resolve_files(&mut self, test_of: impl Fn(&str) -> Option<String>) {
-        let is_non_js_file = |text: &str| {
-            let name = text.rsplit('/').next().unwrap_or_default();
-            !text.contains('*')
-                && name
-                    .rsplit_once('.')
-                    .is_some_and(|(_, extension)| !matches!(extension, "js" | "mjs"))
-        };
-        if self.naming == TestNamingStyle::Across && !self.trailing_wildcard_only {
-            for entry in self
-                .entries
-                .iter_mut()
-                .filter(|entry| !entry.quoted && is_non_js_file(&entry.text))
+    /// Resolves entries that are file paths, such as `test/s/a.sh`, to tests. `tests_of` maps a path
+    /// to the full names of its tests.
+    pub fn resolve_files(&mut self, tests_of: impl Fn(&str) -> Vec<String>) {
+        if self.naming != TestNamingStyle::Across || self.trailing_wildcard_only {
+            return;
+        }
+        for entry in &mut self.entries {
+            let has_extension = Path::new(&entry.text).extension().is_some();
+            if has_extension
+                && !entry.quoted
+                && !entry.text.contains('*')
+                && !entry.text.ends_with('/')
             {
-                entry.test = test_of(&entry.text);
+                entry.tests = tests_of(&entry.text);
+                // A test's name must not excuse another suite's test, even if it is their file's path.
+                if entry.tests.contains(&entry.text) {
+                    entry.tests = vec![entry.text.clone()];
+                }
             }
         }
     }
@@ -322,7 +325,7 @@ impl ExpectationsFile {
             let Some(name) = self.within(suite, entry) else {
                 continue;
             };
-            if entry.quoted || entry.test.is_some() {
+            if entry.quoted || !entry.tests.is_empty() {
                 index.add_name(name, i);
                 continue;
             }
@@ -385,6 +388,7 @@ impl ExpectationsFile {
     /// Returns an entry's name relative to `suite`, or `None` if the entry cannot refer to that
     /// suite.
     pub fn within<'a>(&self, suite: &str, entry: &'a ExpectationEntry) -> Option<&'a str> {
+        let in_suite = |name: &'a String| name.strip_prefix(suite)?.strip_prefix('/');
         match &self.naming {
             TestNamingStyle::Within(own) => (own == suite).then(|| {
                 entry
@@ -393,12 +397,10 @@ impl ExpectationsFile {
                     .filter(|_| !entry.quoted)
                     .unwrap_or(&entry.text)
             }),
-            TestNamingStyle::Across if entry.quoted || entry.test.is_some() => entry
-                .test
-                .as_ref()
-                .unwrap_or(&entry.text)
-                .strip_prefix(suite)?
-                .strip_prefix('/'),
+            TestNamingStyle::Across if entry.quoted => in_suite(&entry.text),
+            TestNamingStyle::Across if !entry.tests.is_empty() => {
+                entry.tests.iter().find_map(in_suite)
+            }
             TestNamingStyle::Across => within(suite, &entry.text, &self.test262_dirs),
         }
     }

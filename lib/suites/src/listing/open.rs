@@ -527,7 +527,7 @@ fn expectations(
                 ));
         }
         file.test262_dirs = context.project.test262_dirs();
-        file.resolve_files(|path| context.test_of_file(path));
+        file.resolve_files(|path| context.tests_of_file(path));
         files.push(Arc::new(file));
     }
     Ok(files)

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::fs::DirEntry;
 use std::path::Path;
 
+use flotilla_messages::case::normalize;
 use flotilla_messages::name::{PrintedName, unquote};
 use flotilla_messages::suggestion::nearest;
 use flotilla_messages::with_bytes_shown;
@@ -20,7 +21,7 @@ use crate::common::{owned, unique};
 use crate::expectations::selected_tests;
 use crate::files::select::{NameFilter, SelectorOrigin, TestPattern, TestSelector};
 use crate::files::settings_text;
-use crate::interface::{DEFAULT, ProjectConfig, RequestedSuite, TreeLayout};
+use crate::interface::{DEFAULT, PathMatch, ProjectConfig, RequestedSuite, TreeLayout};
 use crate::syntax::glob::Glob;
 
 /// The selected tests and suites.
@@ -455,18 +456,35 @@ impl<'a> SelectionContext<'a> {
         Ok(())
     }
 
-    /// Returns the full name of the test with this file path, relative to the root or the test
+    /// Returns the full names of the tests with this file path, relative to the root or the test
     /// root.
-    pub fn test_of_file(&self, path: &str) -> Option<String> {
-        let selector = PathResolver {
+    pub fn tests_of_file(&self, path: &str) -> Vec<String> {
+        let mut names = Vec::new();
+        // Several custom suites may run one file, from anywhere in the project.
+        let file = normalize(&self.run.root().join(path));
+        for suite in &self.known_suites {
+            if let PathMatch::Inside(patterns) = self.project.match_path(suite, &file)
+                && let [TestPattern::Exact(name), ..] = &patterns[..]
+                && file.is_file()
+            {
+                names.push(format!("{suite}/{name}"));
+            }
+        }
+        // The other kinds of suites match JavaScript files by their names, and their lists may have
+        // thousands of them.
+        if !names.is_empty() || path.ends_with(".js") || path.ends_with(".mjs") {
+            return names;
+        }
+        let resolver = PathResolver {
             here: None,
             ..self.path_resolver()
+        };
+        if let Some(selector) = resolver.selector(path)
+            && let TestPattern::Exact(name) = selector.pattern
+        {
+            names.push(format!("{}/{name}", selector.suite));
         }
-        .selector(path)?;
-        match selector.pattern {
-            TestPattern::Exact(name) => Some(format!("{}/{name}", selector.suite)),
-            _ => None,
-        }
+        names
     }
 
     /// Returns the names of the tree's suites, followed by those of its groups.

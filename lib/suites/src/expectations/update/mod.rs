@@ -279,10 +279,8 @@ fn resolve_paths(
     for list in &mut lists {
         list.test262_dirs = dirs.iter().copied().map(String::from).collect();
         list.resolve_files(|path| {
-            results
-                .names_by_file
-                .get(path.trim_start_matches("./"))
-                .cloned()
+            let names = results.names_by_file.get(path.trim_start_matches("./"));
+            names.into_iter().flatten().cloned().collect()
         });
     }
     lists.into_iter().map(Arc::new).collect()

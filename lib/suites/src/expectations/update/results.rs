@@ -9,14 +9,17 @@ use flotilla_messages::{
 };
 
 use super::keywords::{OutcomeKeyword, OutcomeKeywords, ResultTopic};
+use crate::expectations::entries::TEST262;
+use flotilla_messages::subtests::WPT;
 
 /// The results of a run.
 #[derive(Debug, Default)]
 pub struct RunResults {
     /// The results of each test in the variants and modes that ran.
     pub(super) tests: BTreeMap<TestId, Vec<InstanceResult>>,
-    /// The full name of the test in each source file.
-    pub(super) names_by_file: HashMap<String, String>,
+    /// The full names of the tests in each source file. The files of test262 and WPT are left out,
+    /// since lists match those by name.
+    pub(super) names_by_file: HashMap<String, BTreeSet<String>>,
     /// The tests with an unexpected result that no line can describe.
     pub(super) unrecordable: BTreeSet<TestId>,
     /// The tests that passed, but keep their TIMEOUT because they are still slow.
@@ -179,9 +182,11 @@ impl RunResults {
             }
             return;
         };
-        if let Some(file) = case.source_file() {
-            self.names_by_file
-                .insert(file.to_owned(), report.name.path());
+        if let Some(file) = case.source_file()
+            && ![TEST262, WPT].contains(&&*id.suite)
+        {
+            let names = self.names_by_file.entry(file.to_owned()).or_default();
+            names.insert(report.name.path());
         }
 
         let context = &*case.expectation.list_context;
