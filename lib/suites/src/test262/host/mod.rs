@@ -36,68 +36,41 @@ use crate::interface::EMPTY_SCRIPT;
 
 macro_rules! kind {
     ($kind:literal) => {
+        kind!($kind, "")
+    };
+    ($kind:literal with prelude) => {
+        kind!(
+            $kind,
+            include_str!(concat!("../../../../../conf/hosts/", $kind, ".js"))
+        )
+    };
+    ($kind:literal, $prelude:expr) => {
         (
             $kind,
             include_str!(concat!("../../../../../conf/hosts/", $kind, ".toml")),
-            include_str!(concat!("../../../../../conf/hosts/", $kind, ".js")),
+            $prelude,
         )
     };
 }
 
 /// The built-in kinds: name, host file, prelude.
 const KINDS: &[(&str, &str, &str)] = &[
-    (
-        "boa",
-        include_str!("../../../../../conf/hosts/boa.toml"),
-        "",
-    ),
-    (
-        BUILTIN,
-        include_str!("../../../../../conf/hosts/builtin.toml"),
-        "",
-    ),
-    (
-        "bun",
-        include_str!("../../../../../conf/hosts/bun.toml"),
-        "",
-    ),
-    kind!("d8"),
-    (
-        "deno",
-        include_str!("../../../../../conf/hosts/deno.toml"),
-        "",
-    ),
-    (
-        "engine262",
-        include_str!("../../../../../conf/hosts/engine262.toml"),
-        "",
-    ),
-    kind!("hermes"),
-    kind!("jsc"),
-    kind!("node"),
-    kind!("qjs"),
-    (
-        "qjs-2024",
-        include_str!("../../../../../conf/hosts/qjs-2024.toml"),
-        "",
-    ),
-    (
-        "qjs-2025-04",
-        include_str!("../../../../../conf/hosts/qjs-2025-04.toml"),
-        "",
-    ),
-    (
-        "quickjs-warm",
-        include_str!("../../../../../conf/hosts/quickjs-warm.toml"),
-        "",
-    ),
-    kind!("rhino"),
-    (
-        "run-test262",
-        include_str!("../../../../../conf/hosts/run-test262.toml"),
-        "",
-    ),
-    kind!("sm"),
+    kind!("boa"),
+    kind!("builtin"),
+    kind!("bun"),
+    kind!("d8" with prelude),
+    kind!("deno"),
+    kind!("engine262"),
+    kind!("hermes" with prelude),
+    kind!("jsc" with prelude),
+    kind!("node" with prelude),
+    kind!("qjs" with prelude),
+    kind!("qjs-2024"),
+    kind!("qjs-2025-04"),
+    kind!("quickjs-warm"),
+    kind!("rhino" with prelude),
+    kind!("run-test262"),
+    kind!("sm" with prelude),
 ];
 
 /// A locale with UTF-8 that needs no installation. Some engines decode their sources by the locale.
