@@ -200,7 +200,7 @@ fn completion_knows_suites_tests_variants_and_hosts() {
             "mjsunit/array-join mjsunit/array-sort",
         ),
         ("--variants stress,defa", "stress,default"),
-        ("--host qj", "qjs qjs-2024 qjs-2025-04"),
+        ("--host qj", "qjs qjs-2024 qjs-2025-04 qjs-intl"),
     ] {
         let mut command = tree.in_environment(runner_path());
         command

@@ -366,7 +366,8 @@ fn init_runs_no_guessed_program_and_its_advice_keeps_the_arguments() {
     assert!(!ran.all().contains("test262"), "{}", ran.all());
 
     let followed = paste(&tree, advice);
-    assert_output(&followed, 0, &["host.toml", r#"extra-flags = ["script"]"#]);
+    assert_output(&followed, 0, &["Wrote host.toml"]);
+    assert!(support::runs::text(&tree, "host.toml").contains(r#"extra-flags = ["script"]"#));
     for file in ["runner.toml", "host.toml"] {
         fs::remove_file(tree.path(file)).unwrap();
     }

@@ -175,8 +175,9 @@ pub fn main(
         }
         HostCommand::Show { kind } => print(&text_of(&kind)?)?,
         HostCommand::Init { engine, output } => {
+            let flags = engine.command.extra_flags.clone();
             let options = engine.options(Default::default(), environment)?;
-            create(&output, &ShellProbe::host_file(options)?)?;
+            create(&output, &ShellProbe::host_file(options, &flags)?)?;
             let path = output.display();
             print(&format!(
                 "Wrote {path}.\nTo use it: --host {path}, or host = \"{path}\" in runner.toml.\n"

@@ -365,7 +365,7 @@ impl Project {
         let existing = (self.needs_host() && Path::new(HOST_FILE).exists()).then_some(HOST_FILE);
         let options = probe_options(shell, &self.command, existing, environment)?;
         if existing.is_none() {
-            return Ok(HostFile::Probed(ShellProbe::host_file(options)?));
+            return Ok(HostFile::Probed(ShellProbe::host_file(options, &[])?));
         }
         ShellProbe::verify_host(options)?;
         Ok(HostFile::Existing)

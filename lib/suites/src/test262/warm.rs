@@ -66,6 +66,10 @@ impl WarmHostConfig {
         })
     }
 
+    pub(super) fn goals_mut(&mut self) -> impl Iterator<Item = &mut GoalInvocation> {
+        self.module.iter_mut().chain([&mut self.script])
+    }
+
     /// Whether the host requires the test with this name to run cold.
     pub fn requires_cold(&self, name: &str) -> bool {
         is_below(name, &self.cold)

@@ -39,7 +39,7 @@ impl GlobalScope {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct WptHostConfig {
-    args: Vec<String>,
+    pub(super) args: Vec<String>,
     /// The supported scopes besides `.any.js`.
     pub scopes: Vec<GlobalScope>,
     /// A JavaScript expression for an object with the functions that the driver cannot find by

@@ -62,14 +62,17 @@ const KINDS: &[(&str, &str, &str)] = &[
     kind!("deno"),
     kind!("engine262"),
     kind!("hermes" with prelude),
+    kind!("jerry"),
     kind!("jsc" with prelude),
     kind!("node" with prelude),
     kind!("qjs" with prelude),
     kind!("qjs-2024"),
     kind!("qjs-2025-04"),
+    kind!("qjs-intl"),
     kind!("quickjs-warm"),
     kind!("rhino" with prelude),
     kind!("run-test262"),
+    kind!("run-test262-intl"),
     kind!("sm" with prelude),
 ];
 
@@ -107,6 +110,8 @@ pub struct HostConfig {
     pub(super) lang: String,
     /// The shell's working directory, unless that is the project's root.
     pub(super) cwd: Option<CommandArg>,
+    /// The arguments that precede all others, until [`Self::with_extra_flags`] has added them.
+    extra_flags: Vec<String>,
     /// The shell flags for each feature or frontmatter flag.
     flags: BTreeMap<String, Vec<String>>,
     /// The rules for skipping tests.
@@ -160,6 +165,8 @@ struct HostFile {
     shells: Vec<String>,
     recognized_by: Option<String>,
     older_release: Vec<OlderRelease>,
+    with_intl: Option<String>,
+    extra_flags: Vec<String>,
     prelude: Option<PathBuf>,
     prelude_text: Option<String>,
     script: Option<RawGoalInvocation>,
@@ -179,6 +186,7 @@ struct HostFile {
     cwd: Option<String>,
     flags: BTreeMap<String, Vec<String>>,
     skip: Vec<Spanned<HostSkipRule>>,
+    unskip: Vec<String>,
 }
 
 impl HostFile {
@@ -338,12 +346,17 @@ impl HostConfig {
             .collect()
     }
 
-    /// Returns the shipped hosts for the older releases of the shell that `kind` describes, each with an
-    /// expression that is true on its release.
-    pub(super) fn older_releases(kind: &str) -> Vec<(&'static str, String)> {
+    /// Returns the shipped hosts for other releases and builds of the shell that `kind` describes,
+    /// each with an expression that is true on its shell.
+    pub(super) fn alternatives(kind: &str) -> Vec<(&'static str, String)> {
         let file = shipped(kind).and_then(|(text, _)| HostFile::parse(kind, text));
         // A test checks that all shipped files parse, and that they only refer to shipped hosts.
-        let releases = file.unwrap_or_default().older_release.into_iter();
+        let file = file.unwrap_or_default();
+        let with_intl = file.with_intl.map(|host| OlderRelease {
+            host,
+            recognized_by: "typeof Intl === 'object'".into(),
+        });
+        let releases = file.older_release.into_iter().chain(with_intl);
         releases
             .filter_map(|release| {
                 let host = Self::kinds().find(|host| *host == release.host)?;
@@ -396,6 +409,16 @@ impl HostConfig {
         }
         host.reason_patterns.extend(file.reasons);
         host.flags.extend(file.flags);
+        host.extra_flags = file.extra_flags;
+        for dir in &file.unskip {
+            let removed = host
+                .skip
+                .extract_if(.., |(_, rule)| rule.below.contains(dir));
+            if removed.count() == 0 {
+                let why = format!("no inherited [[skip]] has '{dir}' in `below`");
+                return Err(key_error(name, text, "unskip", why));
+            }
+        }
         let line_of = line_finder(text);
         let is_users = !Self::is_kind(name) && name != PROBED;
         for rule in file.skip {
@@ -451,6 +474,7 @@ impl HostConfig {
             imported_module: None,
             warm: None,
             wpt: WptHostConfig::default(),
+            extra_flags: Vec::new(),
             reason_patterns: Vec::new(),
             uncaught: UncaughtErrorFormat {
                 pattern: file.error.clone().ok_or_else(|| missing("error"))?,
@@ -495,6 +519,33 @@ impl HostConfig {
             self.wpt = wpt.checked().map_err(at("wpt"))?;
         }
         Ok(())
+    }
+
+    /// Puts the host's `extra-flags` before the arguments of every section, unless the run already
+    /// passes them among its own. Most shells would reject a second subcommand.
+    pub(super) fn with_extra_flags(mut self, of_run: &[String]) -> Self {
+        let args = std::mem::take(&mut self.extra_flags);
+        if args.is_empty() || of_run.windows(args.len()).any(|flags| flags == args) {
+            return self;
+        }
+        let others = [&mut self.raw, &mut self.module, &mut self.imported_module];
+        let warm = self.warm.iter_mut().flat_map(WarmHostConfig::goals_mut);
+        for goal in others
+            .into_iter()
+            .flatten()
+            .chain(warm)
+            .chain([&mut self.script])
+        {
+            goal.args
+                .splice(..0, args.iter().cloned().map(CommandArg::Text));
+        }
+        self.wpt.args.splice(..0, args);
+        self
+    }
+
+    /// Returns the arguments with which the shell runs a script.
+    pub(super) fn script_args(&self) -> &[CommandArg] {
+        &self.script.args
     }
 
     /// Returns the shell's flags for the features and flags of a test.

@@ -307,10 +307,11 @@ fn shells_without_intl_skip_its_tests() {
 }
 
 #[test]
-fn older_releases_only_refer_to_shipped_hosts() {
+fn alternatives_only_refer_to_shipped_hosts() {
     for (kind, file) in shipped_files() {
-        let known = HostConfig::older_releases(kind);
-        assert_eq!(known.len(), file.older_release.len(), "{kind}");
+        let known = HostConfig::alternatives(kind);
+        let named = file.older_release.len() + file.with_intl.iter().len();
+        assert_eq!(known.len(), named, "{kind}");
     }
 }
 

@@ -36,6 +36,7 @@ use crate::common::options::{ListingContext, TreeOptions};
 use crate::common::text_arg;
 use crate::interface::ProjectConfig;
 use crate::plain;
+use crate::syntax::shlex;
 
 /// The timeout for each script, unless `--timeout` is longer. A shell written in Java takes seconds
 /// to start on a busy machine.
@@ -143,7 +144,9 @@ const CANNOT_BLOCK: &str = "typeof Atomics === 'object' && (function () { \
 /// A host that cannot be read, or a shell on which tests cannot run.
 pub fn host_of(run: &ProjectConfig) -> Result<HostConfig, HostError> {
     let shell = match (&run.options.suites.host, run.engine()) {
-        (Some(name), _) => return HostConfig::load(name),
+        (Some(name), _) => {
+            return Ok(HostConfig::load(name)?.with_extra_flags(&run.build.extra_flags));
+        }
         (None, TestProgram::Builtin) => return HostConfig::builtin(),
         (None, TestProgram::Shell(shell)) => shell.relative(),
     };
@@ -325,21 +328,34 @@ struct ProbeRun {
 }
 
 impl ShellProbe {
-    /// Returns a host file for the shell that these options specify.
+    /// Returns a host file for the shell that these options specify. The file has `saved_flags`,
+    /// which are those of the options' extra flags that later runs will not pass.
     ///
     /// # Errors
     /// Tests cannot run on the shell.
-    pub fn host_file(options: TreeOptions) -> Result<String, OpenError> {
-        Ok(
-            match Self::for_run(&plain::facts(options, None)?)?.find()? {
-                ProbeResult::Drafted(draft) => draft.text(),
-                ProbeResult::Shipped { kind, aborts } => format!(
-                    "# The shell matches a shipped host, which `runner host show {kind}` prints. Keys and sections that you add\n\
+    pub fn host_file(options: TreeOptions, saved_flags: &[String]) -> Result<String, OpenError> {
+        let mut text = match Self::for_run(&plain::facts(options, None)?)?.find()? {
+            ProbeResult::Drafted(draft) => draft.text(),
+            ProbeResult::Shipped { kind, aborts } => format!(
+                "# The shell matches a shipped host, which `runner host show {kind}` prints. Keys and sections that you add\n\
                  # here replace that host's, except for [flags] and [[skip]], which are merged.\nextends = \"{kind}\"\n{}",
-                    if aborts { "abort = \"fail\"\n" } else { "" }
-                ),
-            },
-        )
+                if aborts { "abort = \"fail\"\n" } else { "" }
+            ),
+        };
+        // The options were split in the same way, so an error has been reported already.
+        let words = saved_flags
+            .iter()
+            .flat_map(|flags| shlex::split(flags).unwrap_or_default());
+        let words = Vec::from_iter(words);
+        if !words.is_empty() {
+            let key = format!(
+                "\n# The arguments that precede all others.\nextra-flags = {}\n",
+                toml::Value::from(words)
+            );
+            // The key must precede the first section.
+            text.insert_str(text.find("\n\n").map_or(text.len(), |end| end + 1), &key);
+        }
+        Ok(text)
     }
 
     /// Returns the probe for the shell that these options specify, and the shell's host.
@@ -530,7 +546,9 @@ impl ShellProbe {
                     error_type: Some(ERROR_TYPES[0]),
                     ..CandidateHost::default()
                 };
-                match self.detect_features(&candidate, host_probes) {
+                let mut args = Vec::from_iter(subcommand.map(text_arg));
+                args.push(CommandArg::Compiled);
+                match self.detect_features(&args, prelude, host_probes) {
                     Ok(facts) => return Ok(CandidateHost { facts, ..candidate }),
                     Err(
                         error @ HostError::Probe {
@@ -552,7 +570,7 @@ impl ShellProbe {
     /// Returns the finding for a shipped host, or for the one that the shell's release needs in its
     /// place, if the shell passes [`MATCH_CHECKS`] with it.
     fn try_shipped(&self, kind: &'static str) -> Result<Option<ProbeResult>, HostError> {
-        let kind = self.older_release(kind).unwrap_or(kind);
+        let kind = self.alternative_host(kind).unwrap_or(kind);
         let mut host = HostConfig::named(kind)?;
         let aborts = self.aborts(&host)?;
         host.uncaught.aborts = aborts;
@@ -570,7 +588,8 @@ impl ShellProbe {
     /// shipped hosts in `host_probes` whose expressions are true.
     fn detect_features(
         &self,
-        candidate: &CandidateHost,
+        args: &[CommandArg],
+        prelude: &str,
         host_probes: &[(&str, String)],
     ) -> Result<Vec<String>, HostError> {
         const MARK: &str = "Flotilla:Has:";
@@ -586,7 +605,7 @@ impl ShellProbe {
             ("cannot-block", CANNOT_BLOCK.into()),
             ("end", "true".into()),
         ]);
-        let mut script = candidate.prelude.to_owned();
+        let mut script = prelude.to_owned();
         // MicroQuickJS rejects two catch variables of the same name in one scope.
         for (index, (name, condition)) in probes.iter().enumerate() {
             script.push_str(&format!(
@@ -594,10 +613,8 @@ impl ShellProbe {
             ));
         }
 
-        let mut args = Vec::from_iter(candidate.subcommand.map(text_arg));
-        args.push(CommandArg::Compiled);
         let output = self.run(
-            &args,
+            args,
             None,
             GeneratedFiles {
                 file: script.into(),
