@@ -15,7 +15,6 @@ mod peers;
 mod run;
 pub mod runs;
 pub mod subcommand;
-mod test_folder;
 mod until_fail;
 mod verify;
 mod watch;

@@ -1,5 +1,8 @@
 //! `runner init`: inspects a project and writes its `runner.toml`.
 
+mod settings;
+mod test_folder;
+
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::Read;
@@ -19,13 +22,12 @@ use flotilla_suites::{
     CommitHash, HostConfig, SETTINGS_FILE, ShellProbe, TreeLayout, is_google_test, is_test262,
     is_v8_checkout, is_wpt, may_custom_suites_use_engine, test262_fetch_command, test262_submodule,
 };
-use toml::Value;
 use walkdir::WalkDir;
 
+use self::test_folder::TestFolder;
 use super::error::CommandError;
 use super::host::{EngineCommand, check_wpt, print_limits, probe_options};
 use super::output::{create, print};
-use super::test_folder::TestFolder;
 use crate::runner::args::{Args, from_matches};
 use crate::runner::resolve::{CommandMode, resolve};
 
@@ -504,91 +506,6 @@ impl Project {
     /// Returns the directory where test262 is, or should be, checked out.
     fn test262_dir(&self) -> &Path {
         self.test262.as_deref().unwrap_or(Path::new("test262"))
-    }
-
-    /// Returns the text of `runner.toml`.
-    fn settings_text(&self) -> String {
-        // The file is shared with users on other systems, so use forward slashes and drop `.exe`.
-        let quoted = |path: &Path| {
-            let path = OperatingSystem::HOST.portable_program(path);
-            Value::from(&*OperatingSystem::HOST.with_slashes(&path.to_string_lossy()))
-        };
-        let list =
-            |paths: &[PathBuf]| Value::Array(paths.iter().map(|path| quoted(path)).collect());
-        let mut text = "# The tests of this project, for Flotilla's `runner`. Each key is an option of `runner --help-all`.\n".to_owned();
-        let mut add =
-            |comment: &str, line: String| text.push_str(&format!("\n# {comment}\n{line}\n"));
-        if self.wants_test262() && !self.has_users_test262 {
-            add(
-                "The checkout of test262.",
-                format!("test262 = {}", quoted(self.test262_dir())),
-            );
-            if let Some(commit) = &self.test262_commit {
-                add(
-                    "Its commit, which `runner --fetch` checks out.",
-                    format!("test262-commit = \"{commit}\""),
-                );
-            }
-        }
-        if let Some(checkout) = &self.wpt {
-            add(
-                "The checkout of the Web Platform Tests.",
-                format!("wpt = {}", quoted(checkout)),
-            );
-        }
-        let engine = "The engine to test: a path, or a name in PATH.";
-        match self.shells.first() {
-            // Add `./`, or the bare name would be looked up in PATH whenever the engine is not
-            // built.
-            Some(shell) if shell.iter().count() == 1 && shell.is_file() => add(
-                engine,
-                format!("shell = {}", quoted(&Path::new(".").join(shell))),
-            ),
-            Some(shell) => add(engine, format!("shell = {}", quoted(shell))),
-            None if self.needs_host() || self.has_suites => {
-                add(engine, "# shell = \"build/myjs\"".into());
-            }
-            None => {}
-        }
-        if !self.command.extra_flags.is_empty() {
-            add(
-                "The engine's arguments.",
-                format!(
-                    "extra-flags = {}",
-                    Value::from(self.command.extra_flags.clone())
-                ),
-            );
-        }
-        if let Some(prefix) = &self.command.command_prefix {
-            add(
-                "The command that starts the engine.",
-                format!("command-prefix = {}", Value::from(&**prefix)),
-            );
-        }
-        if self.has_host {
-            add(
-                "How tests run on it; see `runner host --help`.",
-                format!("host = {HOST_FILE:?}"),
-            );
-        }
-        if !self.gtest.is_empty() {
-            add(
-                "GoogleTest binaries. Each is a suite. Add new ones here: only these run.",
-                format!("gtest = {}", list(&self.gtest)),
-            );
-        }
-        if !self.skip_lists.is_empty() {
-            add(
-                "Tests and features to skip.",
-                format!("skip-list = {}", list(&self.skip_lists)),
-            );
-        }
-        let expectations = [&self.expectations[..], &[KNOWN_FAILURES.into()]].concat();
-        add(
-            "Tests that are known to fail. Later files override earlier ones.",
-            format!("expectations = {}", list(&expectations)),
-        );
-        text
     }
 
     /// Returns the command that repeats this one with an engine.
