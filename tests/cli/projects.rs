@@ -89,14 +89,10 @@ fn init_overwrites_nothing_and_names_the_command_that_fetches_a_submodule() {
     assert_output(&tree.subcommand(&["init"]), 0, &[fetch]);
     assert_output(&tree.subcommand(&[]), 5, &[fetch]);
     tree.file("runner.toml", "# mine\n");
-    assert_output(
-        &tree.subcommand(&["init"]),
-        2,
-        &["runner.toml already exists"],
-    );
-    for name in ["runner.toml", "known-failures.txt"] {
-        assert_eq!(fs::read_to_string(tree.path(name)).unwrap(), "# mine\n");
-    }
+    assert_output(&tree.subcommand(&["init"]), 0, &["Added to runner.toml"]);
+    let text = |name| fs::read_to_string(tree.path(name)).unwrap();
+    assert!(text("runner.toml").starts_with("# mine\n"));
+    assert_eq!(text("known-failures.txt"), "# mine\n");
 }
 
 #[test]

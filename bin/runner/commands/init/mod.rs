@@ -11,9 +11,10 @@ use std::path::{Path, PathBuf};
 use clap::{ArgMatches, Parser};
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{ExitCode, OperatingSystem};
-use flotilla_os::ReadRoot;
-use flotilla_plan::plan::PlanError;
-use flotilla_plan::request::{BUILTIN, CallerEnvironment};
+use flotilla_os::{PathExt, ReadRoot};
+use flotilla_plan::RunRequest;
+use flotilla_plan::plan::{PlanError, pinnable_commit};
+use flotilla_plan::request::{BUILTIN, CallerEnvironment, TestTarget};
 use flotilla_plan::tree::engines::is_loose_program;
 use flotilla_report::format::command_line;
 use flotilla_suites::expectations::update::HEADING;
@@ -24,6 +25,7 @@ use flotilla_suites::{
 };
 use walkdir::WalkDir;
 
+use self::settings::ExistingSettings;
 use self::test_folder::TestFolder;
 use super::error::CommandError;
 use super::host::{EngineCommand, check_wpt, print_limits, probe_options};
@@ -64,8 +66,8 @@ const HOST_FILE: &str = "host.toml";
 #[command(
     max_term_width = 80,
     after_help = "It looks for checkouts of test262 and WPT, your engine, lists of skipped and failing tests, and GoogleTest binaries, \
-                  so build the project first. No file is overwritten. Without --shell, the only programs that it runs \
-                  are those with the exact name of a known shell, such as d8 or qjs."
+                  so build the project first. No file is overwritten: run it again to add what is missing. Without --shell, it only runs \
+                  the configured engine, or programs with the exact name of a known shell, such as d8 or qjs."
 )]
 pub(crate) struct InitCommand {
     /// Path to your engine, a program that runs a JavaScript file [default: a working program with
@@ -95,9 +97,7 @@ pub fn main(
     let mut project = Project::scan(&root);
     project.command = command;
     project.has_suites = guide.is_some();
-    if Path::new(SETTINGS_FILE).symlink_metadata().is_ok() {
-        return Err(CommandError::Exists(SETTINGS_FILE.into()));
-    }
+    project.existing = ExistingSettings::read()?;
     if let Some(shell) = &shell
         && shell != Path::new(BUILTIN)
         && !is_built(shell)
@@ -106,16 +106,23 @@ pub fn main(
     }
     let mut args = Args::default();
     args.tree.root = Some(root.clone());
-    let test_target = resolve(&args, &CommandMode::Inquiry, environment, &|_| ())?.test_target;
-    project.has_users_test262 = test_target.suites.test262.is_some()
-        && project.test262.is_none()
-        && project.gtest.is_empty();
+    let request = resolve(&args, &CommandMode::Inquiry, environment, &|_| ())?;
+    project.use_settings(&request);
     // The environment and the user's settings can also specify an engine.
-    let configured = test_target
-        .builds
-        .shell
-        .filter(|shell| shell != BUILTIN)
-        .map(PathBuf::from);
+    let configured = request.test_target.builds.shell.clone().map(PathBuf::from);
+    let shell = match (shell, configured) {
+        (typed, Some(configured)) if project.has_key("shell") => {
+            if let Some(other) = typed.filter(|typed| !is_same_program(typed, &configured)) {
+                let other = untrusted_text(other.as_os_str().as_encoded_bytes(), LONG);
+                print(&format!(
+                    "To test {other} instead, edit `shell` in {SETTINGS_FILE}.\n"
+                ))?;
+            }
+            Some(configured)
+        }
+        (Some(typed), _) => Some(typed),
+        (None, configured) => configured.filter(|shell| shell != Path::new(BUILTIN)),
+    };
     // Prefer CTest to guessing an engine and a test folder, because CTest knows how to run the project's tests.
     if project.ctest_build.is_some()
         && !project.has_known_tests()
@@ -125,22 +132,22 @@ pub fn main(
         project.has_suites = true;
         project.guesses.clear();
     }
-    let folder = if project.has_known_tests() {
-        None
-    } else {
-        TestFolder::find(&root)
-    };
-    if let Some(folder) = &folder {
+    let is_described = project.has_known_tests();
+    let mut folder = TestFolder::find(&root);
+    project.has_javascript_tests = folder.as_ref().is_some_and(TestFolder::is_javascript);
+    folder.take_if(|_| is_described);
+    if folder.is_some() {
         project.has_suites = true;
-        if !folder.is_javascript() {
+        if !project.has_javascript_tests {
             project.shells.clear();
             project.guesses.clear();
         }
     }
-    let host = match shell.or(configured) {
+    let host = match shell {
         Some(shell) => project.set_and_probe_engine(shell, &root, environment)?,
         None => project.find_and_probe_engine(environment)?,
     };
+    project.has_javascript_engine = host.is_some();
     // Make the user choose an engine. If `runner.toml` specified none, the tests would run on the
     // built-in shell, and always pass.
     if project.shells.is_empty()
@@ -155,42 +162,33 @@ pub fn main(
     }
     // Save the probe's result. If every run probed again, an engine that broke its module support
     // would have those tests skipped, and stay green.
+    let is_unknown = |shell: &PathBuf| HostConfig::kind_of_shell(shell).is_none();
     if let Some(host) = host
-        && project.needs_host()
+        && (project.needs_host() || project.shells.first().is_some_and(is_unknown))
     {
         host.save()?;
         project.has_host = true;
+        project.has_flags_in_host = matches!(host, HostFile::Probed(_)) && !project.has_suites;
     }
     if !project.needs_host() && project.gtest.is_empty() && !project.has_suites {
         return Err(CommandError::NothingFound);
     }
-    let settings = project.settings_text();
-    create(Path::new(SETTINGS_FILE), &settings)?;
     match create(Path::new(KNOWN_FAILURES), &format!("{HEADING}\n")) {
         Ok(()) => print(&format!("Wrote an empty {KNOWN_FAILURES}.\n"))?,
         Err(CommandError::Exists(_)) => {}
         Err(error) => return Err(error),
     }
-
-    let mut text = format!("Wrote {SETTINGS_FILE}:\n");
-    for line in settings
-        .lines()
-        .filter(|line| !line.is_empty() && !line.starts_with('#'))
-    {
-        text.push_str(&format!("  {}\n", untrusted_text(line, LONG)));
-    }
-    print(&text)?;
+    project.save_settings()?;
 
     let mut steps = project.next_steps(&root);
-    if let Some(folder) = folder {
-        print(&folder.suggestion(!project.shells.is_empty()))?;
-        steps.insert(
-            0,
-            (
-                "save the suite.toml, then: runner".into(),
-                "see which tests fail".into(),
-            ),
-        );
+    match folder {
+        Some(folder) if project.shells.is_empty() => {
+            folder.print_suite()?;
+            let step = "save the suite.toml, then: runner";
+            steps.insert(0, (step.into(), "see which tests fail".into()));
+        }
+        Some(folder) => folder.write_suite()?,
+        None => {}
     }
     if let Some(build) = &project.ctest_build
         && guide.is_none()
@@ -207,10 +205,10 @@ pub fn main(
         );
         steps.insert(0, (step.into(), why));
     }
-    if project.wants_test262() && project.has_host {
+    if project.wants_test262() && project.has_host && project.existing.is_none() {
         print_limits(environment)?;
     }
-    if project.wpt.is_some() && project.has_host {
+    if project.wpt.is_some() && project.has_host && project.existing.is_none() {
         print("\n")?;
         let results = check_wpt(environment)?;
         if results
@@ -232,6 +230,16 @@ pub fn main(
 
 fn is_built(shell: &Path) -> bool {
     shell.is_file() || which::which(shell).is_ok()
+}
+
+fn is_same_program(typed: &Path, configured: &Path) -> bool {
+    let real = |path: &Path| {
+        which::which(path)
+            .unwrap_or_else(|_| path.into())
+            .real_path()
+            .ok()
+    };
+    typed == configured || real(typed) == real(configured)
 }
 
 /// Whether probing a program failed because it does not run JavaScript.
@@ -267,7 +275,7 @@ impl HostFile {
 struct Project {
     /// A checkout of test262, or the submodule for one.
     test262: Option<PathBuf>,
-    /// The commit of test262 that one of the engine's own files pins.
+    /// The commit of test262 that one of the engine's own files pins, or else that of its clone.
     test262_commit: Option<CommitHash>,
     /// A build directory whose tests are registered with CTest.
     ctest_build: Option<PathBuf>,
@@ -293,6 +301,14 @@ struct Project {
     has_users_test262: bool,
     /// Whether the engine has a host file.
     has_host: bool,
+    /// Whether that file passes the extra flags. The project's own suites need them in `runner.toml`
+    /// instead, since those don't use a host.
+    has_flags_in_host: bool,
+    /// Whether most files in `test` or `tests` are JavaScript.
+    has_javascript_tests: bool,
+    /// Whether the engine has passed a probe.
+    has_javascript_engine: bool,
+    existing: Option<ExistingSettings>,
 }
 
 impl Project {
@@ -358,23 +374,56 @@ impl Project {
         project
     }
 
+    /// Whether the project's existing `runner.toml` has this top-level key.
+    fn has_key(&self, key: &str) -> bool {
+        self.existing
+            .as_ref()
+            .is_some_and(|existing| existing.get(key).is_some())
+    }
+
+    /// Takes account of the settings that already apply, and finds the commit of test262 to pin.
+    fn use_settings(&mut self, request: &RunRequest) {
+        let TestTarget { root, suites, .. } = &request.test_target;
+        self.has_host = self.has_key("host");
+        self.has_suites |= self.has_key("test-root") || self.has_key("gtest");
+        if self.has_key("test262") {
+            self.test262 = suites
+                .test262
+                .as_ref()
+                .map(|dir| dir.trim_prefix(root).into());
+        }
+        self.has_users_test262 =
+            suites.test262.is_some() && self.test262.is_none() && self.gtest.is_empty();
+        let of_clone = || pinnable_commit(&root.join(self.test262.as_ref()?), request);
+        let pinned = suites
+            .test262_commit
+            .clone()
+            .or(self.test262_commit.clone());
+        self.test262_commit = pinned.or_else(of_clone);
+    }
+
     /// Tries the project's host file on a shell, or probes the shell if there is no such file.
     fn host_for(
         &self,
         shell: &Path,
         environment: &CallerEnvironment,
     ) -> Result<HostFile, CommandError> {
-        let existing = (self.needs_host() && Path::new(HOST_FILE).exists()).then_some(HOST_FILE);
+        let existing = Path::new(HOST_FILE).exists().then_some(HOST_FILE);
         let options = probe_options(shell, &self.command, existing, environment)?;
         if existing.is_none() {
-            return Ok(HostFile::Probed(ShellProbe::host_file(options, &[])?));
+            let flags = if self.has_suites {
+                &[][..]
+            } else {
+                &self.command.extra_flags
+            };
+            return Ok(HostFile::Probed(ShellProbe::host_file(options, flags)?));
         }
         ShellProbe::verify_host(options)?;
         Ok(HostFile::Existing)
     }
 
-    /// Uses the engine given by `--shell` or the settings. Returns its host file if the
-    /// project needs one and the engine has been built.
+    /// Uses the engine given by `--shell` or the settings. Returns its host file if it has
+    /// been built, runs JavaScript, and has no host yet.
     fn set_and_probe_engine(
         &mut self,
         shell: PathBuf,
@@ -383,8 +432,15 @@ impl Project {
     ) -> Result<Option<HostFile>, CommandError> {
         self.guesses.clear();
         self.shells = vec![shell.trim_prefix(root).to_owned()];
-        if !self.needs_host() || !is_built(&shell) {
+        if self.has_host || !is_built(&shell) {
             return Ok(None);
+        }
+        if !self.needs_host() {
+            // The project's own tests need no host, so a failed probe only means that none is saved.
+            let probed = self
+                .has_javascript_tests
+                .then(|| self.host_for(&shell, environment));
+            return Ok(probed.and_then(Result::ok));
         }
         let has_tests = self.test262.is_some() || self.wpt.is_some() || self.has_users_test262;
         match self.host_for(&shell, environment) {
@@ -401,7 +457,9 @@ impl Project {
         &mut self,
         environment: &CallerEnvironment,
     ) -> Result<Option<HostFile>, CommandError> {
-        while let Some(shell) = self.shells.first() {
+        while let Some(shell) = self.shells.first()
+            && !self.has_host
+        {
             let path = Path::new(".").join(shell);
             let shell = untrusted_text(shell.as_os_str().as_encoded_bytes(), LONG);
             print(&format!("Trying {shell} on small scripts.\n"))?;
@@ -416,6 +474,8 @@ impl Project {
                         self.guesses.push(failed);
                     }
                 }
+                // The project's own tests need no host, so its host file need not work.
+                Err(_) if !self.needs_host() && Path::new(HOST_FILE).exists() => break,
                 found => return found.map(Some),
             }
         }

@@ -1,10 +1,13 @@
-//! Suggests a `suite.toml` for a plain folder of tests.
+//! Writes or suggests a `suite.toml` for a plain folder of tests.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::OperatingSystem;
 use walkdir::WalkDir;
+
+use crate::runner::commands::error::CommandError;
+use crate::runner::commands::output::{create, print};
 
 /// The extensions of JavaScript files, as a glob. One folder often has several of them.
 const JAVASCRIPT: &str = "{js,cjs,mjs}";
@@ -23,6 +26,9 @@ const NOT_TESTS: &[&str] = &[
     "h", "hpp", "in", "json", "log", "md", "ok", "out", "output", "pyc", "ref", "result", "rs",
     "snap", "stderr", "stdout", "toml", "txt", "xml", "yaml", "yml",
 ];
+
+/// The extensions of files with a test's expected output.
+const GOLDEN_EXTENSIONS: [&str; 5] = ["out", "expected", "expect", "golden", "stdout"];
 
 /// The files of the most common kind in `test` or `tests`.
 #[derive(Debug)]
@@ -67,42 +73,83 @@ impl TestFolder {
         self.extension == JAVASCRIPT
     }
 
-    /// Returns the suggestion. `has_shell` is whether `runner.toml` names the program for the files.
-    pub fn suggestion(&self, has_shell: bool) -> String {
-        let Self {
-            name, extension, ..
-        } = self;
-        let program = match INTERPRETERS.iter().find(|(known, _)| known == extension) {
-            _ if has_shell => "{shell}",
-            Some((_, program)) => program,
-            None => "YOUR-PROGRAM",
+    /// Writes a suite that runs the files on the engine that `runner.toml` names.
+    pub fn write_suite(&self) -> Result<(), CommandError> {
+        let path = format!("{}/suite.toml", self.name);
+        let suite = self.suite("{shell}");
+        create(path.as_ref(), &suite)?;
+        self.print(&format!("Wrote {path}"), &suite)
+    }
+
+    /// Prints a suite that runs the files on their usual interpreter, which is only a guess.
+    pub fn print_suite(&self) -> Result<(), CommandError> {
+        let mut interpreters = INTERPRETERS.into_iter();
+        let usual = interpreters.find(|(extension, _)| *extension == self.extension);
+        let program = usual.map_or("YOUR-PROGRAM", |(_, program)| program);
+        let heading = format!(
+            "To run the files in {0}, save this as {0}/suite.toml",
+            self.name
+        );
+        self.print(&heading, &self.suite(program))
+    }
+
+    fn print(&self, heading: &str, suite: &str) -> Result<(), CommandError> {
+        let indented = String::from_iter(suite.lines().map(|line| format!("  {line}\n")));
+        let total = self.files.len();
+        let golden = match self.golden_files() {
+            (_, 0) => String::new(),
+            (_, count) if count == total => String::new(),
+            (end, count) if 2 * count > total => format!(
+                "{} of {total} tests have no .{end} file, so they cannot be compared. They fail until\n\
+                 'runner --update' has written one.\n",
+                total - count
+            ),
+            (end, count) => format!(
+                "Only {count} of {total} tests have a .{end} file, so these won't be compared. To compare\n\
+                 them, add an [[override]] with judge.expected = \"{{dir}}/{{name}}.{end}\".\n"
+            ),
         };
+        Ok(print(&format!(
+            "\n{heading}:\n\n{indented}\n{golden}\
+             Only the files that match are run; 'runner --list' shows them.\n\
+             Each file must exit with an error when it fails. Files for pytest, mocha and the\n\
+             like need that framework's command, or they may pass without testing anything.\n"
+        ))?)
+    }
+
+    /// Returns the text of a `suite.toml` that runs the files on `program`.
+    fn suite(&self, program: &str) -> String {
+        let extension = &self.extension;
         let (files, option) =
             if extension == "py" && self.files.iter().any(|file| only_defines_tests(file)) {
                 ("{test*,*_test}", " -m pytest")
             } else {
                 ("*", "")
             };
-        // If tests have expected-output files, suggest `judge.expected`. Without it, a test with wrong
-        // output would pass.
-        let has_output = |end: &&str| {
-            self.files
-                .iter()
-                .any(|file| file.with_extension(end).is_file())
+        let mut text = format!(
+            "files = \"**/{files}.{extension}\"\ncommand = \"{program}{option} {{flags}} {{file}}\"\n"
+        );
+        // With `judge.expected`, a test without such a file fails. Without it, wrong output passes.
+        let (end, count) = self.golden_files();
+        if 2 * count > self.files.len() {
+            text += &format!("judge.expected = \"{{dir}}/{{name}}.{end}\"\n");
+        }
+        text
+    }
+
+    /// Returns the most common extension of expected output, and how many tests have such a file.
+    fn golden_files(&self) -> (&'static str, usize) {
+        let count = |end| {
+            let files = self.files.iter();
+            files
+                .filter(|file| file.with_extension(end).is_file())
+                .count()
         };
-        let judge = ["out", "expected", "expect", "golden", "stdout"]
+        let counts = GOLDEN_EXTENSIONS.map(|end| (end, count(end)));
+        counts
             .into_iter()
-            .find(has_output)
-            .map_or(String::new(), |end| {
-                format!("  judge.expected = \"{{dir}}/{{name}}.{end}\"\n")
-            });
-        format!(
-            "\nTo run the files in {name}, save this as {name}/suite.toml:\n\n  \
-             files = \"**/{files}.{extension}\"\n  command = \"{program}{option} {{flags}} {{file}}\"\n{judge}\n\
-             Only the files that match are run; 'runner --list' shows them.\n\
-             Each file must exit with an error when it fails. Files for pytest, mocha and the\n\
-             like need that framework's command, or they may pass without testing anything.\n"
-        )
+            .max_by_key(|(_, count)| *count)
+            .unwrap_or_default()
     }
 }
 

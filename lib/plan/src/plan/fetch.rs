@@ -19,7 +19,7 @@ use flotilla_report::is_protected;
 use flotilla_suites::{CommitHash, TEST262_REPOSITORY, destination, is_empty_dir, submodules};
 
 use super::GitClient;
-use super::pins::{FETCH_JOURNAL, checked_out_commit, pinned_test262};
+use super::pins::{FETCH_JOURNAL, NULL_COMMIT, checked_out_commit, pinned_test262};
 use crate::request::RunRequest;
 
 /// The git ref that points to the last fetched commit, so that this commit is not mistaken for a local one.
@@ -112,6 +112,15 @@ pub fn fetch_test262(request: &RunRequest) -> Result<(), FetchError> {
         object_format: commit.object_format(),
     }
     .move_to(commit)
+}
+
+/// Returns the commit that is checked out in `dir`, if `--fetch` could manage that directory.
+pub fn pinnable_commit(dir: &Path, request: &RunRequest) -> Option<CommitHash> {
+    let commit = checked_out_commit(dir, request)?;
+    if commit == NULL_COMMIT || why_untouchable(&destination(dir), request).is_some() {
+        return None;
+    }
+    commit.try_into().ok()
 }
 
 /// Returns the reason why `--fetch` must not modify `dir`, if there is one. `dir` must be canonical.

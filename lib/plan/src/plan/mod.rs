@@ -39,7 +39,7 @@ pub use self::baseline::BaselineError;
 use self::change::SourceChange;
 pub use self::change::SourceChangeError;
 pub use self::error::PlanError;
-pub use self::fetch::{FetchError, fetch_test262};
+pub use self::fetch::{FetchError, fetch_test262, pinnable_commit};
 pub use self::files::RunDependencies;
 pub use self::git::GitClient;
 pub use self::git::GitError;

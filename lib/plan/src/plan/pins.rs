@@ -28,7 +28,7 @@ use crate::request::RunRequest;
 /// the working tree.
 pub(super) const FETCH_JOURNAL: &str = "flotilla-fetch";
 /// What a run records for a checkout that `--fetch` has not finished. Git uses it for "no commit".
-const NULL_COMMIT: &str = "0000000000000000000000000000000000000000";
+pub(super) const NULL_COMMIT: &str = "0000000000000000000000000000000000000000";
 
 /// Maps the path of each pinned checkout, relative to the project's repository, to the commit that a run tests.
 pub type TestedCommits = BTreeMap<String, String>;

@@ -43,6 +43,11 @@ pub enum OpenError {
     /// The test root does not exist.
     #[error("there is no directory of test suites at {}", .0.display())]
     NoTestRoot(PathBuf),
+    /// The project has a directory `tests` instead of `test`, but nothing describes it.
+    #[error(
+        "there is no suite to run\nhelp: describe your tests in tests/suite.toml; see 'runner help suites'"
+    )]
+    UndescribedTests,
     /// No suite has this name.
     #[error("unknown suite '{name}'{}\n    suites here: {}", suite_hint(.name, .nearest.as_deref()), .known.join(" "))]
     UnknownSuite {
@@ -395,6 +400,7 @@ impl OpenError {
             | Self::OptionFile { .. }
             | Self::Option { .. } => ExitCode::Usage,
             Self::NoTestRoot(_)
+            | Self::UndescribedTests
             | Self::NoMovedProgram { .. }
             | Self::UnknownVariant { .. }
             | Self::BuildMismatch { .. }

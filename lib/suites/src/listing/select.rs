@@ -421,6 +421,10 @@ impl<'a> SelectionContext<'a> {
         let to_error = |source| {
             if test_root.is_dir() {
                 ReadError::at(test_root)(source).into()
+            } else if self.run.relative(test_root) == Path::new("test")
+                && self.run.root().join("tests").is_dir()
+            {
+                OpenError::UndescribedTests
             } else {
                 OpenError::NoTestRoot(test_root.into())
             }
