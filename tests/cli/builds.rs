@@ -173,6 +173,34 @@ fn an_engine() {
 }
 
 #[test]
+fn builds_beside_and_inside_the_configured_one() {
+    let project = || {
+        let tree = plain("{shell} {file}");
+        for program in [
+            "target/release/e",
+            "target/debug/e",
+            "target/debug/units",
+            "build/bin/e",
+            "build/tests/debug/bin/e",
+            "stale/e",
+            "stale/bin/other",
+        ] {
+            tree.program(program, PROGRAM);
+        }
+        tree
+    };
+    let rows = [
+        "project:shell=target/release/e --outdir target/debug",
+        "project:shell=build/bin/e --outdir build/tests/debug",
+        "project:shell=build/bin/e --outdir asan",
+        // The shorter tail `stale/e` exists, but may be any program.
+        "project:shell=build/bin/e --outdir stale",
+        "project:shell=build/units project:gtest=asan/units --outdir target/debug",
+    ];
+    insta::assert_snapshot!(table(project, &rows));
+}
+
+#[test]
 fn an_engine_that_gets_the_build() {
     let rows = [
         "project:shell=$OUTSIDE/interpreter",
@@ -184,6 +212,7 @@ fn an_engine_that_gets_the_build() {
         "project:shell=$OUTSIDE/interpreter --outdir asan",
         "path:dir=$OUTSIDE project:shell=e --outdir asan",
         "project:shell=build/e --outdir asan",
+        "path:dir=build project:shell=e --outdir test",
     ];
     insta::assert_snapshot!(table(|| plain("{shell} {build}/cli {file}"), &rows));
 }
@@ -246,11 +275,8 @@ fn an_interpreter_is_accepted_for_every_selection_unless_the_build_has_its_own()
             .contains("--outdir has no effect")
     );
     tree.program("asan/bin/sh", PROGRAM);
-    assert!(
-        runs::runner(&tree, "--outdir asan", 2)
-            .stderr()
-            .contains(r#"`shell = "sh"`"#)
-    );
+    runs::runner(&tree, "--outdir asan t", 0);
+    assert!(programs_that_ran(&tree).contains(&"asan/bin/sh".into()));
 }
 
 #[test]

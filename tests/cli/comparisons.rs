@@ -85,3 +85,28 @@ fn a_long_list_is_truncated_and_an_unscored_suite_shows_pass_counts() {
         &["**Fixed: 52 files**"],
     );
 }
+
+#[test]
+fn a_run_compares_itself_like_its_replay() {
+    let tree = Fixture::with(&[("a", "")]);
+    runner(&tree, "--events main", 0);
+    tree.test("a", "exit 1");
+    runner(
+        &tree,
+        "--against ./main --markdown run.md --events pr --no-history",
+        1,
+    );
+    runner(
+        &tree,
+        "runs replay ./pr --against ./main --markdown replay.md",
+        1,
+    );
+    assert_eq!(text(&tree, "run.md"), text(&tree, "replay.md"));
+    assert_output(&runner(&tree, "--against last", 1), 1, &["Broken: 1 file"]);
+
+    let earlier = text(&tree, "main");
+    runner(&tree, "--against ./main --events ./main", 2);
+    assert_eq!(text(&tree, "main"), earlier);
+    let missing = runner(&tree, "--against ./gone", 2);
+    assert!(!missing.all().contains("1 failed"), "{}", missing.all());
+}

@@ -22,16 +22,13 @@ fn a_folder_of_tests_runs_after_one_hint() {
         tree.file(file, "");
         tree.file("tests/a.txt", "");
         let ran = tree.subcommand(init);
-        assert_output(
-            &ran,
-            0,
-            &["save this as tests/suite.toml", "must exit with an error"],
-        );
-        assert!(!text(&tree, "runner.toml").contains("test262"));
-        tree.file(
-            "tests/suite.toml",
-            suggested(&ran.stdout(), &["files", "command"]),
-        );
+        assert_output(&ran, 0, &["tests/suite.toml", "must exit with an error"]);
+        assert!(!text(&tree, "runner.toml").contains("\ntest262"));
+        // `init` only writes the suite if it knows the engine.
+        if init.len() == 1 {
+            let suite = suggested(&ran.stdout(), &["files", "command"]);
+            tree.file("tests/suite.toml", suite);
+        }
         assert_output(&tree.subcommand(&[]), 0, &["1 passed"]);
         tree.file(file, failure);
         runner(&tree, "", 1);

@@ -2,11 +2,12 @@
 
 use std::fs;
 
+use support::runs::runner;
 use support::test262::{checkout, verdicts};
 use support::{Fixture, Ran, assert_output};
 
 /// Adds a shell `myjs`: a script that may use `$JS`, a real engine.
-fn with_shell(tree: Fixture, script: &str) -> Fixture {
+pub fn with_shell(tree: Fixture, script: &str) -> Fixture {
     tree.program(
         "myjs",
         format!(
@@ -324,6 +325,34 @@ fn an_older_qjs_gets_the_host_for_its_release_and_one_broken_feature_stays_red()
             written.contains(&format!("extends = \"{host}\"")),
             "{written}"
         );
+    }
+}
+
+#[test]
+fn a_shell_with_intl_runs_its_tests_unless_its_host_is_named() {
+    let script = r#"for word; do case $word in -*) ;; *) set -- "$@" "$word";; esac; shift; done
+                    exec $JS "$(dirname "$0")/additions.js" "$@""#;
+    for shell in ["qjs", "run-test262"] {
+        let tree = with_shell(checkout(), script);
+        fs::rename(tree.path("myjs"), tree.path(shell)).unwrap();
+        tree.file("test/intl402/a.js", "/*---\n---*/\nassert(false);");
+        let run = |words: &str, code| {
+            let tests = "intl402/a built-ins/Array/pass";
+            runner(&tree, &format!("--shell ./{shell} {words} {tests}"), code)
+        };
+        // Like the original QuickJS, this shell has no global `gc`.
+        tree.file(
+            "additions.js",
+            "this.$262 = { gc() {} }; delete globalThis.gc;",
+        );
+        assert_output(&run("", 0), 0, &["1 skipped"]);
+        tree.file("additions.js", "this.$262 = { gc() {} }; this.Intl = {};");
+        run("", 1);
+        run(&format!("--host {shell}"), 0);
+        runner(&tree, &format!("host init ./{shell}"), 0);
+        // The saved choice holds, so an engine that loses Intl fails its tests.
+        tree.file("additions.js", "this.$262 = { gc() {} };");
+        run("--host host.toml", 1);
     }
 }
 

@@ -263,6 +263,14 @@ const LAYOUTS: &[Layout] = &[
         ..PLAIN
     },
     Layout {
+        name: "a build inside the engine's, and parts that resemble one",
+        script: "native build/bin/js; files build/tests/debug/CMakeCache.txt build/tests/debug/bin/js
+            files build/_deps/z/CMakeCache.txt build/_deps/z/bin/z build/stage/bin/js build/CMakeCache.txt",
+        engines: &["build/bin/js"],
+        expected: &["not sends build/tests/debug", "sends build/_deps/z/bin/z", "sends build/stage/bin/js"],
+        ..PLAIN
+    },
+    Layout {
         name: "a script may need any part of its build",
         script: "script build/js; files build/CMakeFiles/a build-asan/CMakeCache.txt; ignore build build-asan",
         expected: &["sends build/CMakeFiles/a", "omits build-asan", "not sends build-asan"],
