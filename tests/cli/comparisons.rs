@@ -110,3 +110,74 @@ fn a_run_compares_itself_like_its_replay() {
     let missing = runner(&tree, "--against ./gone", 2);
     assert!(!missing.all().contains("1 failed"), "{}", missing.all());
 }
+
+/// Returns the exit code and the text of `runner diff`, and the Markdown, for the last two runs.
+fn last_two(tree: &Fixture) -> (Option<i32>, String, String) {
+    let diff = tree.subcommand(&["diff"]);
+    let replay = tree.subcommand(&["runs", "replay", "--against=last~1"]);
+    (diff.code(), diff.stdout(), replay.stdout())
+}
+
+#[test]
+fn a_new_crash_is_shown_and_a_listed_flaky_test_is_not_broken() {
+    let tree = Fixture::with(&[("a", "exit 1"), ("b", ""), ("c", "")]);
+    let list = "mjsunit/b PASS FAIL\nmjsunit/c PASS TIMEOUT\n";
+    tree.file("known-failures.txt", format!("mjsunit/a FAIL\n{list}"));
+    runner(&tree, "", 0);
+    tree.test("a", "kill -SEGV $$");
+    tree.test("b", "exit 1");
+    tree.test("c", "exec sleep 1000");
+    tree.file("known-failures.txt", format!("mjsunit/a CRASH\n{list}"));
+    runner(&tree, "--timeout=2", 0);
+    let (code, diff, markdown) = last_two(&tree);
+    assert_eq!(code, Some(0), "{diff}");
+    assert!(
+        diff.contains("1 failing differently:") && diff.contains("2 flaky:"),
+        "{diff}"
+    );
+    assert!(
+        markdown.contains("timing out: 1 file**\n\n- `mjsunit/a`"),
+        "{markdown}"
+    );
+    assert!(
+        markdown.contains("Flaky: 2 files") && !markdown.contains("Broken"),
+        "{markdown}"
+    );
+    assert!(!markdown.contains("&#"), "{markdown}");
+}
+
+#[test]
+fn a_new_failure_in_an_incomplete_run_is_shown() {
+    let tree = Fixture::with(&[("m", ""), ("n", "")]);
+    runner(&tree, "", 0);
+    tree.test("a", "exit 1");
+    runner(&tree, "--fail-fast -j1 --no-sorting", 1);
+    let (code, diff, markdown) = last_two(&tree);
+    assert!(code == Some(1) && diff.contains("(was not run)"), "{diff}");
+    assert!(markdown.contains("not run before: 1 file"), "{markdown}");
+}
+
+#[test]
+fn a_newly_skipped_file_is_shown_in_a_merged_matrix() {
+    let tree = support::test262::checkout();
+    for merged in ["./before", "./after"] {
+        for label in ["x", "y"] {
+            let tests = "built-ins/Array/pass built-ins/Array/raw";
+            runner(
+                &tree,
+                &format!("{tests} --label {label} --events ./{label}"),
+                0,
+            );
+        }
+        runner(&tree, "runs merge ./x ./y", 0);
+        runner(&tree, &format!("runs replay --events {merged}"), 0);
+        tree.file("known-failures.txt", "test262/built-ins/Array/pass SKIP\n");
+    }
+    assert_output(
+        &runner(&tree, "diff ./before ./after", 0),
+        0,
+        &["4 now skipped:"],
+    );
+    let replay = runner(&tree, "runs replay ./after --against ./before", 0);
+    assert_output(&replay, 0, &["Passed before, now skipped: 1 file"]);
+}

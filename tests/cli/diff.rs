@@ -49,11 +49,11 @@ fn two_runs_of_a_tree_are_compared() {
   mjsunit/worse (default): CRASH (was PASS)
 1 newly passing:
   mjsunit/better (default): was FAIL
-1 still failing.
 1 no longer run:
   mjsunit/gone (default)
 1 new:
   mjsunit/fresh (default)
+1 still failing.
 ";
     assert_eq!(
         (ran.code(), ran.stdout().as_str(), ran.stderr().as_str()),

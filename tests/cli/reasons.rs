@@ -121,7 +121,7 @@ fn of_many_failures_each_cause_is_shown_once_unless_all_are_asked_for() {
 }
 
 #[test]
-fn the_page_names_the_commit_says_since_when_a_test_fails_and_compares_only_common_tests() {
+fn the_page_names_the_commit_says_since_when_a_test_fails_and_lists_new_failures() {
     let tree = Fixture::with(&[("a", "true"), ("b", "exit 1")]);
     tree.init_repository();
     assert_output(&tree.subcommand(&["--no-variants", "mjsunit/a"]), 0, &[]);
@@ -154,7 +154,8 @@ fn the_page_names_the_commit_says_since_when_a_test_fails_and_compares_only_comm
     assert_eq!(since("1"), "");
     let lists = data["changes"]["lists"].as_array().unwrap();
     assert_eq!((lists.len(), &lists[0][0]), (1, &"newly failing".into()));
-    assert_eq!(lists[0][1].as_array().unwrap().len(), 1);
+    // That includes the test that the earlier run did not select.
+    assert_eq!(lists[0][1].as_array().unwrap().len(), 2);
 }
 
 #[test]

@@ -20,6 +20,7 @@ use crate::runner::args::from_matches;
 const AFTER_HELP: &str = "\
 A run is a number from 'runner runs list', last, last~N, or an event log.
 Actual outcomes are compared, so a changed expectation alone is not a failure.
+A test that varies as the earlier list allowed is flaky, not newly failing.
 For Markdown, use 'runner runs replay NEW --against OLD --markdown FILE'.
 
 Exit codes:
@@ -71,7 +72,7 @@ pub fn main(
     {
         return Err(error.into());
     }
-    if !difference.newly_failing.is_empty() {
+    if difference.has_new_failures() {
         Ok(ExitCode::Failed)
     } else if difference.is_partial {
         Ok(INCOMPLETE)

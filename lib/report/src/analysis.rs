@@ -99,7 +99,7 @@ impl RunAnalysis {
         let changes = earlier.as_ref().map(|earlier| {
             (
                 earlier,
-                RunDiff::of_changes(&earlier.results, &self.own.results),
+                RunDiff::for_report(&earlier.results, &self.own.results),
             )
         });
         let comparison = match &changes {

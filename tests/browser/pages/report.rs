@@ -188,7 +188,7 @@ fn failures_flaky_tests_and_changes_are_shown_and_reached_by_keys() {
         "main",
         &[
             "run 1",
-            "1 newly failing, 1 no longer run",
+            "1 newly failing, 1 flaky, 1 no longer run",
             "was PASS",
             "goes",
         ],

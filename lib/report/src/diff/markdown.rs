@@ -5,14 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::wording::counted;
 
-use super::{ChangedTest, RecordedResult, RunDiff, ScoredResults};
+use super::ChangeKind::*;
+use super::{RunDiff, ScoredResults};
 use crate::text::format::{clause, sentence};
 use crate::text::markdown::escape_markdown;
 
 /// The maximum number of files in a list.
 const MAX_FILES: usize = 50;
-/// The maximum size of a list in bytes, since a comment on GitHub is limited to 65,536 characters.
+/// The maximum size of a list in bytes.
 const MAX_LIST_BYTES: usize = 10_000;
+/// The size in bytes from which lists only have their titles, since a comment on GitHub is limited to
+/// 65,536 characters.
+const MAX_BYTES: usize = 50_000;
 
 /// Returns the comparison of two runs. `difference` is that of their results.
 pub fn comparison_markdown(
@@ -29,47 +33,44 @@ pub fn comparison_markdown(
     }
     text.push('\n');
 
-    // When an engine gains a feature, its tests usually go from skipped to passing, so list those as fixed.
-    let unskipped = difference.new_tests.iter().filter(|test| {
-        matches!(earlier.results.result_of(test), RecordedResult::Skipped(_))
-            && is_pass(&later.results.result_of(test))
-    });
-    let mut fixed = files(&difference.newly_passing);
-    fixed.extend(unskipped.map(|test| test.name.as_str()));
-    // List tests that went from passing to skipped, or skipping a test would hide that it broke.
-    let skipped = difference
-        .skipped_now
-        .iter()
-        .filter(|test| is_pass(&test.before));
+    let files = |kinds| {
+        let changes = difference.of(kinds).into_iter();
+        // All modes, variants and subtests of a file have the same name.
+        BTreeSet::from_iter(changes.map(|change| change.test.name.as_str()))
+    };
+    let fixed = files(&[Fixed]);
     // A file only adds to the score once all of its modes and subtests pass.
-    let verdicts = later.results.verdicts.iter();
-    let failing = BTreeSet::from_iter(
-        verdicts
-            .filter(|(_, verdict)| verdict.is_failure())
-            .map(|(test, _)| test.name.as_str()),
-    );
-    let (broken, new): (Vec<_>, Vec<_>) = difference
-        .newly_failing
-        .iter()
-        .partition(|test| is_pass(&test.before));
-    let mut new_failures = files(new);
-    let known = difference
-        .new_tests
-        .iter()
-        .filter(|test| !is_pass(&later.results.result_of(test)));
-    new_failures.extend(known.map(|test| test.name.as_str()));
+    let mut failing = BTreeSet::new();
+    for (test, result) in &later.results.judged {
+        if result.verdict.is_failure() {
+            failing.insert(test.name.as_str());
+        }
+    }
     let lists = [
-        ("Broken", files(broken)),
-        ("Failing, and not run before", new_failures),
+        ("Broken", files(&[Broken])),
+        (
+            "Failing, and not run before",
+            files(&[NewFailure, NewKnownFailure]),
+        ),
+        ("Now crashing or timing out", files(&[Worse])),
+        ("No longer expected", files(&[NoLongerExpected])),
+        ("Passed before, now skipped", files(&[SkippedPass])),
         ("Fixed", &fixed - &failing),
         ("Fixed in part", &fixed & &failing),
-        ("Passed before, now skipped", files(skipped)),
+        ("No longer skipped", files(&[Unskipped])),
+        ("Failing without the crash or timeout", files(&[Milder])),
+        ("Flaky", files(&[Flaky])),
+        ("Now expected", files(&[NowExpected])),
+        ("Failed before, now skipped", files(&[SkippedFailure])),
+        ("No longer run", files(&[NoLongerRun])),
+        ("New", files(&[NewPass])),
     ];
     if lists.iter().all(|(_, files)| files.is_empty()) {
         text.push_str("No file was broken or fixed.\n\n");
     }
     for (label, files) in &lists {
-        text.push_str(&file_list(label, files));
+        let room = MAX_LIST_BYTES.min(MAX_BYTES.saturating_sub(text.len()));
+        text.push_str(&file_list(label, files, room));
     }
     for (name, now) in &later.suite_commits {
         if let Some(before) = earlier.suite_commits.get(name)
@@ -107,12 +108,12 @@ fn scores(run: &ScoredResults) -> BTreeMap<String, String> {
     if rows.is_empty() {
         let tests = run
             .results
-            .verdicts
+            .judged
             .iter()
             .filter(|(test, _)| test.subtest.is_empty());
         let passed = tests
             .clone()
-            .filter(|(_, verdict)| !verdict.is_failure())
+            .filter(|(_, result)| !result.verdict.is_failure())
             .count();
         rows.insert(
             "Tests that pass".into(),
@@ -122,20 +123,8 @@ fn scores(run: &ScoredResults) -> BTreeMap<String, String> {
     rows
 }
 
-fn is_pass(result: &RecordedResult) -> bool {
-    matches!(result, RecordedResult::Verdict(verdict) if !verdict.is_failure())
-}
-
-/// Returns the distinct file names of these tests. All modes, variants and subtests of a file have the same name.
-fn files<'a>(tests: impl IntoIterator<Item = &'a ChangedTest>) -> BTreeSet<&'a str> {
-    tests
-        .into_iter()
-        .map(|changed| changed.test.name.as_str())
-        .collect()
-}
-
-/// Returns a titled list of the first few files, or nothing if there are none.
-fn file_list(label: &str, files: &BTreeSet<&str>) -> String {
+/// Returns a titled list of the first few files in about `room` bytes, or nothing if there are none.
+fn file_list(label: &str, files: &BTreeSet<&str>, room: usize) -> String {
     if files.is_empty() {
         return String::new();
     }
@@ -143,7 +132,7 @@ fn file_list(label: &str, files: &BTreeSet<&str>) -> String {
     let mut left = files.len();
     for name in files.iter().take(MAX_FILES) {
         let line = format!("- {}\n", escape_markdown(name, true));
-        if text.len() + line.len() > MAX_LIST_BYTES {
+        if text.len() + line.len() > room {
             break;
         }
         text.push_str(&line);

@@ -1,10 +1,12 @@
 //! Collects the results of a run from its log.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 
 use flotilla_messages::name::quote_if_ambiguous;
-use flotilla_messages::{Event, EventKind, TestCaseProvider, TestName, Verdict};
+use flotilla_messages::{
+    Event, EventKind, Outcome, TestCaseProvider, TestName, TestReport, Verdict,
+};
 use flotilla_suites::expectations::subtests::SEPARATOR;
 use serde::Serialize;
 
@@ -38,22 +40,61 @@ impl fmt::Display for NamedTest {
 /// What a run records about a test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RecordedResult {
-    /// The test has this verdict.
-    Verdict(Verdict),
-    /// The test failed and then passed, and that fails the run.
-    Flaky,
+    /// The test ran.
+    Judged(JudgedResult),
     /// The test was skipped, by this rule or option.
     Skipped(String),
     /// The test did not run.
     NotRun,
 }
 
+/// The result of a test that ran, with its expectation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct JudgedResult {
+    /// The verdict of the last attempt.
+    pub verdict: Verdict,
+    /// For each outcome, whether the run's lists accept it. A log doesn't say that for subtests.
+    pub(super) accepted: [bool; Outcome::ALL.len()],
+    /// Whether an earlier attempt in the same run had an unexpected outcome.
+    pub is_flaky: bool,
+    /// Whether that fails the run.
+    pub(super) fails_as_flaky: bool,
+}
+
+impl JudgedResult {
+    /// Creates the result of a single attempt whose expectation is unknown.
+    pub(super) fn new(verdict: Verdict) -> Self {
+        Self {
+            verdict,
+            accepted: Default::default(),
+            is_flaky: false,
+            fails_as_flaky: false,
+        }
+    }
+
+    fn of_report(report: &TestReport) -> Self {
+        let mut result = Self {
+            is_flaky: report.flaky(),
+            fails_as_flaky: report.fails_as_flaky,
+            ..Self::new(report.verdict())
+        };
+        for outcome in report
+            .case
+            .iter()
+            .flat_map(|case| &case.expectation.outcomes)
+        {
+            result.accepted[*outcome as usize] = true;
+        }
+        result
+    }
+}
+
 /// Describes the result in a form that can follow "was ".
 impl fmt::Display for RecordedResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Verdict(verdict) => verdict.fmt(f),
-            Self::Flaky => f.write_str("flaky"),
+            Self::Judged(result) if result.is_flaky => f.write_str("flaky"),
+            Self::Judged(result) => result.verdict.fmt(f),
             Self::Skipped(rule) => write!(f, "skipped: {rule}"),
             Self::NotRun => f.write_str("not run"),
         }
@@ -64,14 +105,10 @@ impl fmt::Display for RecordedResult {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecordedResults {
     /// The tests that ran.
-    pub(super) verdicts: BTreeMap<NamedTest, Verdict>,
-    /// Tests that failed and then passed.
-    pub flaky: BTreeSet<NamedTest>,
-    /// The flaky tests that count as failures.
-    pub flaky_failures: BTreeSet<NamedTest>,
-    /// Skipped tests, with the rule or option responsible. The variant is empty for tests skipped
-    /// in every variant.
-    skipped: BTreeMap<NamedTest, String>,
+    pub(super) judged: BTreeMap<NamedTest, JudgedResult>,
+    /// Skipped tests, with the rule or option responsible. For a test that is skipped in every
+    /// variant, the variant is empty, or only has the label of a configuration.
+    pub(super) skipped: BTreeMap<NamedTest, String>,
     /// Why the run is incomplete, if it is.
     pub incomplete_because: Option<String>,
     /// The test selection.
@@ -115,20 +152,18 @@ impl RecordedResults {
         match &event.kind {
             EventKind::Finished(report) => {
                 let test = NamedTest::new(&report.name);
-                if report.flaky() {
-                    self.flaky.insert(test.clone());
-                }
-                if report.fails_as_flaky {
-                    self.flaky_failures.insert(test.clone());
-                }
                 for result in report.subtests().iter().flat_map(|all| &all.results) {
-                    let subtest = test.subtest(result.label());
-                    self.verdicts.insert(subtest, result.verdict());
+                    let (subtest, verdict) = (test.subtest(result.label()), result.verdict());
+                    if verdict.outcome == Outcome::Skip {
+                        self.skipped.insert(subtest, "by the test itself".into());
+                    } else {
+                        self.judged.insert(subtest, JudgedResult::new(verdict));
+                    }
                 }
                 if let Some(reason) = report.skip_reason() {
                     self.skipped.insert(test, reason.to_owned());
                 } else {
-                    self.verdicts.insert(test, report.verdict());
+                    self.judged.insert(test, JudgedResult::of_report(report));
                 }
             }
             EventKind::RunFinished(end) => {
@@ -153,32 +188,33 @@ impl RecordedResults {
 
     /// Counts the tests that ran in this run, but not in `other`.
     pub fn count_not_run_in(&self, other: &Self) -> usize {
-        let ran = self.verdicts.keys();
-        ran.filter(|test| !other.verdicts.contains_key(*test))
-            .count()
+        let ran = self.judged.keys();
+        ran.filter(|test| !other.judged.contains_key(*test)).count()
     }
 
     /// Returns the tests that ran or were skipped.
     pub fn tests(&self) -> impl Iterator<Item = &NamedTest> {
-        self.verdicts.keys().chain(self.skipped.keys())
+        self.judged.keys().chain(self.skipped.keys())
     }
 
     /// Returns what the run records about a test.
     pub fn result_of(&self, test: &NamedTest) -> RecordedResult {
-        let in_all_variants = || NamedTest {
-            variant: String::new(),
-            ..test.clone()
-        };
-        if let Some(verdict) = self.verdicts.get(test) {
-            return RecordedResult::Verdict(*verdict);
+        if let Some(result) = self.judged.get(test) {
+            return RecordedResult::Judged(*result);
         }
-        let rule = self
-            .skipped
-            .get(test)
-            .or_else(|| self.skipped.get(&in_all_variants()));
-        match rule {
-            Some(rule) => RecordedResult::Skipped(rule.clone()),
-            None => RecordedResult::NotRun,
-        }
+        // A skip of `a (linux)` covers `a (strict, linux)`, and one of `a` covers both.
+        let variant = &*test.variant;
+        let tails = variant
+            .match_indices(", ")
+            .map(|(at, _)| &variant[at + 2..]);
+        let mut variants = [variant].into_iter().chain(tails).chain([""]);
+        let rule = variants.find_map(|variant| {
+            self.skipped.get(&NamedTest {
+                variant: variant.into(),
+                ..test.clone()
+            })
+        });
+        rule.cloned()
+            .map_or(RecordedResult::NotRun, RecordedResult::Skipped)
     }
 }

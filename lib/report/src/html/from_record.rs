@@ -6,9 +6,12 @@ use std::path::Path;
 
 use flotilla_messages::{Event, EventKind, Reporter, TestReport};
 
-use super::{HtmlReporter, PageChanges, ReportPage, RunMetadata};
+use super::{HtmlReporter, PageChange, PageChanges, ReportPage, RunMetadata};
 use crate::console::matrix::VerdictMatrix;
-use crate::diff::{ChangedTest, NamedTest, RecordedResult, RunDiff, ScoredResults, at_commit};
+use crate::diff::ChangeKind::{Broken, Milder, NewPass, StillFailing, Worse};
+use crate::diff::{
+    ChangedTest, GROUPS, NamedTest, RecordedResult, RunDiff, ScoredResults, at_commit,
+};
 use crate::html::timeline::TimelineCollector;
 use crate::record::{EventLogReader, RunState, os_string};
 use crate::results::context::ReporterContext;
@@ -104,55 +107,39 @@ fn project(reader: &EventLogReader) -> String {
 /// run.
 fn changes(
     earlier: &ScoredResults,
-    mut difference: RunDiff,
+    difference: RunDiff,
     failing_since: &mut HashMap<NamedTest, String>,
 ) -> PageChanges {
     let title = earlier.title.clone() + &earlier.at_commit;
-    for ChangedTest { test, before, .. } in difference
-        .newly_failing
-        .iter()
-        .chain(&difference.still_failing)
+    let failing = [Broken, Worse, Milder, StillFailing];
+    for ChangedTest {
+        test, before, kind, ..
+    } in difference.of(&failing)
     {
-        if let RecordedResult::Verdict(then) = before
-            && test.subtest.is_empty()
-        {
-            let verb = if then.is_failure() {
-                "also failed"
-            } else {
-                "passed"
+        if test.subtest.is_empty() {
+            let verb = match before {
+                RecordedResult::Judged(then) if then.is_flaky => "was flaky",
+                _ if *kind == Broken => "passed",
+                _ => "also failed",
             };
             // Only the history knows the runs in between, and so whether the failure is new.
             let note = failing_since.entry(test.clone()).or_default();
             *note = format!("{note} It {verb} in {title}.").trim_start().into();
         }
     }
-    difference
-        .still_failing
-        .retain(|failing| failing.before != failing.now);
-    let changed = |tests: Vec<ChangedTest>| {
-        Vec::from_iter(
-            tests
-                .into_iter()
-                .map(|changed| (changed.test, Some(changed.before))),
-        )
-    };
-    let named = |tests: Vec<NamedTest>| Vec::from_iter(tests.into_iter().map(|test| (test, None)));
-    let lists = vec![
-        ("newly failing", changed(difference.newly_failing)),
-        ("newly passing", changed(difference.newly_passing)),
-        (
-            "no longer expected",
-            changed(difference.not_expected_any_more),
-        ),
-        ("now expected", changed(difference.expected_now)),
-        ("failing differently", changed(difference.still_failing)),
-        ("now skipped", changed(difference.skipped_now)),
-        ("no longer run", named(difference.not_run_any_more)),
-        ("new", named(difference.new_tests)),
-    ];
     PageChanges {
         against: earlier.title.clone(),
-        lists,
+        lists: page_lists(&difference),
         notes: difference.notes,
     }
+}
+
+/// Returns the lists of the view of changes.
+pub(crate) fn page_lists(difference: &RunDiff) -> Vec<(&'static str, Vec<PageChange>)> {
+    let row = |change: &ChangedTest| {
+        let before = (change.kind != NewPass).then(|| change.before.clone());
+        (change.test.clone(), before)
+    };
+    let list = |(title, kinds)| (title, difference.of(kinds).into_iter().map(row).collect());
+    GROUPS.map(list).into()
 }
