@@ -86,7 +86,7 @@ fn the_job_summary_names_fixed_tests_and_the_update() {
     assert_output(&run_in(&tree, "", &[]), 1, &[]);
     let summary = text(&tree, "summary");
     assert!(
-        summary.contains("<code>s/a</code>") && summary.contains("--write-expectations"),
+        summary.contains("`s/a`") && summary.contains("--write-expectations"),
         "{summary}"
     );
 }

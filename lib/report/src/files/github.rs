@@ -276,9 +276,16 @@ mod tests {
 
     #[test]
     fn markdown_shows_names_as_they_are() {
+        assert_eq!(escape_markdown("s/_a_ (b)", true), "`s/_a_ (b)`");
         assert_eq!(
-            escape_markdown("s/a_b (default)", true),
-            "<code>s/a&#95;b (default)</code>"
+            escape_markdown("a`|_", true),
+            "<code>a&#96;&#124;&#95;</code>"
+        );
+        let readable = "Note: run_1 of 23:07:14 isn't at 50%";
+        assert_eq!(escape_markdown(readable, false), readable);
+        assert_eq!(
+            escape_markdown("_a_ :x: ftp://b", false),
+            "&#95;a&#95; &#58;x: ftp&#58;//b"
         );
         assert_eq!(
             escape_markdown("<b>|`x`\n@me", false),
