@@ -4,8 +4,10 @@
 //!
 //! - A feature has the edition of ECMA-262 that introduced it (from the editions themselves and
 //!   TC39's list of finished proposals).
-//! - Without features, `es5id` means ES5. `es6id` and `esid` mean ES2015, because both are section
-//!   ids of that edition. A module is ES2015 as well.
+//! - Without features, `es5id` means ES5, even beside a newer id: many old tests were given an
+//!   `esid` later. Boa's tester counts those as ES2015.
+//! - Otherwise, `es6id` and `esid` mean ES2015, because both are section ids of that edition. A
+//!   module is ES2015 as well.
 //!
 //! A test for a small addition that has no feature name (`Object.values`) is attributed to an
 //! earlier edition than it should be.
@@ -46,7 +48,7 @@ impl fmt::Display for EcmaEdition {
 pub struct EditionHints<'a> {
     /// The test's `features`.
     pub features: &'a [String],
-    /// Whether the test has an `es6id` or `esid`, or is a module.
+    /// Whether the test has an `es6id` or `esid` but no `es5id`, or is a module.
     pub since_2015: bool,
     /// Whether the test is about ECMA-402: its directory is below `intl402`.
     pub intl: bool,

@@ -499,8 +499,7 @@ impl ScoreAccumulator {
         };
         let hints = EditionHints {
             features: &labels.features,
-            since_2015: labels.esid.is_some()
-                || labels.es6id.is_some()
+            since_2015: labels.es5id.is_none() && (labels.esid.is_some() || labels.es6id.is_some())
                 || name.detail.as_deref() == Some("module"),
             intl: directory.starts_with("intl402"),
         };
