@@ -36,6 +36,25 @@ pub fn untrusted_text(text: impl AsRef<[u8]>, limit: usize) -> String {
     sanitized(text.as_ref(), limit, |_| false)
 }
 
+/// Like [`untrusted_text`], for the cause of a failure, which is [`shortened_in_middle`].
+pub fn untrusted_cause(text: impl AsRef<[u8]>, limit: usize) -> String {
+    shortened_in_middle(&untrusted_text(text, usize::MAX), limit)
+}
+
+/// Shortens a text to `limit` characters, and says so. Keeps the start and the end, since an assertion
+/// often has the actual value first and the expected one last.
+pub fn shortened_in_middle(text: &str, limit: usize) -> String {
+    const MARK: &str = " [...shortened...] ";
+    if text.chars().nth(limit).is_none() {
+        return text.to_owned();
+    }
+    let half = limit.saturating_sub(MARK.len()) / 2;
+    let offsets = || text.char_indices().map(|(at, _)| at).chain([text.len()]);
+    let [start, end] =
+        [offsets().nth(half), offsets().nth_back(half)].map(Option::unwrap_or_default);
+    [&text[..start], MARK, &text[end..]].concat()
+}
+
 /// Like [`untrusted_text`], but keeps newlines and tabs, for multi-line text such as a diff.
 pub fn untrusted_lines(text: impl AsRef<[u8]>, limit: usize) -> String {
     sanitized(text.as_ref(), limit, |char| matches!(char, '\n' | '\t'))

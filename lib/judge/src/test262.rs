@@ -402,10 +402,7 @@ pub(super) fn remove_mark(stdout: &mut CapturedStream, mark: &str) {
 
 fn shortened(line: &str) -> String {
     const SHOWN_CHARS: usize = 300;
-    match line.char_indices().nth(SHOWN_CHARS) {
-        Some((end, _)) => format!("{}...", &line[..end]),
-        None => line.to_owned(),
-    }
+    flotilla_messages::untrusted::shortened_in_middle(line, SHOWN_CHARS)
 }
 
 #[cfg(test)]

@@ -198,3 +198,25 @@ fn the_back_button_after_a_search_keeps_the_open_rows_and_causes() {
     browser.wait_for("document.querySelector('details[open] li') !== null");
     assert_shows(browser, "li", &["annexB/a"]);
 }
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn an_old_test_with_an_esid_is_es5_and_its_long_cause_keeps_both_ends() {
+    let tree = Fixture::empty();
+    support::copy(&test262::checkout().path("harness"), &tree.path("harness"));
+    let code = "throw new Test262Error('Actual ' + 'x, '.repeat(200) + 'and expected y');";
+    let test = format!("/*---\nes5id: 15.6_A1\nesid: sec-boolean\n---*/\n{code}");
+    tree.file("test/built-ins/Boolean/a.js", test);
+    let browser = &mut open_page(&tree);
+    let editions = browser.text("[aria-label=Editions]");
+    assert!(
+        editions.contains("ES5") && !editions.contains("ES2015"),
+        "{editions}"
+    );
+    browser.click("[aria-label=Editions] button.opener");
+    assert_shows(
+        browser,
+        "summary",
+        &["Actual x", "shortened", "and expected y"],
+    );
+}

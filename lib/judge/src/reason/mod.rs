@@ -40,7 +40,7 @@ use std::slice;
 use std::sync::LazyLock;
 
 use flotilla_messages::text_file::decode_text;
-use flotilla_messages::untrusted::untrusted_text;
+use flotilla_messages::untrusted::{untrusted_cause, untrusted_text};
 use flotilla_messages::{
     FailureReason, FailureReasonKind, Judge, LineComparisonRules, OutputDiff, OutputStream,
     ProcessExit, ProcessOutput, SourceLine, TestCase,
@@ -241,7 +241,7 @@ impl FailedAttempt<'_> {
         };
         FailureReason::new(
             kind,
-            untrusted_text(&*without_scratch_paths(message), MAX_MESSAGE),
+            untrusted_cause(&*without_scratch_paths(message), MAX_MESSAGE),
         )
     }
 
@@ -402,7 +402,7 @@ fn message_property(printed: &[Cow<'_, [u8]>]) -> Option<String> {
     });
     let found = printed.iter().find_map(|text| PROPERTY.captures(text))?;
     let message = without_scratch_paths(group(&found, "message")?);
-    (!message.is_empty()).then(|| untrusted_text(&*message, MAX_MESSAGE))
+    (!message.is_empty()).then(|| untrusted_cause(&*message, MAX_MESSAGE))
 }
 
 /// Returns the first line that mentions a problem or, failing that, the first one with a word.
@@ -419,7 +419,7 @@ pub(crate) fn informative_line(streams: &[Cow<'_, [u8]>]) -> Option<String> {
             {
                 continue;
             }
-            let shown = || untrusted_text(&*without_scratch_paths(line.trim()), MAX_MESSAGE);
+            let shown = || untrusted_cause(&*without_scratch_paths(line.trim()), MAX_MESSAGE);
             if ["error:", "exception", "fatal", "failed"]
                 .iter()
                 .any(|word| lowercase.contains(word))

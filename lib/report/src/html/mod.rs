@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 use flotilla_messages::untrusted::{
-    LONG, plain_message, untrusted_lines, untrusted_text, with_styles_shown,
+    LONG, plain_message, untrusted_cause, untrusted_lines, with_styles_shown,
 };
 use flotilla_messages::wording::{counted, short_list};
 use flotilla_messages::{
@@ -213,7 +213,7 @@ impl HtmlReporter {
     /// Charges a list message to the budget and returns it. Returns an empty string if it is new
     /// and the budget is exhausted.
     fn budgeted_message(&mut self, message: &str) -> String {
-        let mut message = untrusted_text(shown(message), MAX_MESSAGE_CHARS);
+        let mut message = untrusted_cause(shown(message), MAX_MESSAGE_CHARS);
         if !self.messages.contains(&message) {
             message = self.message_budget.spend(|| message).unwrap_or_default();
             self.messages.insert(message.clone());
@@ -648,7 +648,7 @@ impl PageRows {
             let tests = group.tests.iter().map(|test| self.by_id[test]);
             if causes.len() < MAX_CAUSES {
                 causes.push((
-                    untrusted_text(shown(group.title()), MAX_MESSAGE_CHARS),
+                    untrusted_cause(shown(group.title()), MAX_MESSAGE_CHARS),
                     tests.collect(),
                 ));
             } else {
