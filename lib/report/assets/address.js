@@ -13,10 +13,11 @@ const MAX_KEPT_VIEWS = 20;
 /**
  * Shows the view that the address names in `main`, now and whenever the address changes.
  *
- * `views` are [{key, show}], and the first one is the default. If a link refers to a test in a view that this page
- * lacks, the view with `hasEveryTest` is shown instead. `onshow` receives the current view.
+ * `views` are [{key, show}], and the first one is the default. If a link has a test or a search in a view that this page
+ * lacks, the view with `hasEveryTest` is shown instead. `onshow` receives the current view. `movedTo(key, state)`
+ * may name another view that now has what a link asks for.
  */
-function route(main, views, onshow = () => {}) {
+function route(main, views, onshow = () => {}, movedTo = () => undefined) {
   /** The views that the user has navigated away from, keyed by the `history.state` of their history entry. */
   const kept = new Map();
   /** The view in `main`, with the ID of its history entry. */
@@ -79,19 +80,22 @@ function route(main, views, onshow = () => {}) {
 
   function build() {
     const [, wanted, query] = location.hash.match(/^#?([^?]*)(.*)$/s);
-    const known = views.find((view) => view.key === wanted);
     const state = new URLSearchParams(query);
+    const moved = movedTo(wanted, state);
+    const known = views.find((view) => view.key === (moved ?? wanted));
     const test = state.get("test");
-    const substitute = test ? views.find((view) => view.hasEveryTest) : undefined;
+    const q = state.get("q") ?? "";
+    const substitute = test || q ? views.find((view) => view.hasEveryTest) : undefined;
     const note = (...text) => main.prepend(h("p.note.warn", { role: "alert" }, text));
     enter(known ?? substitute ?? views[0], new AbortController());
     current.view.show({
       element: fill(main),
-      state: known ? state : new URLSearchParams(substitute && { test }),
+      state: known ? state : new URLSearchParams(substitute && (test ? { test } : { q })),
       remember,
       note,
       closed: current.closing.signal,
     });
+    if (moved) note(`The tests of this link are now under “${known.title}”.`);
     if (known || !wanted) return;
     const instead = substitute ? `This is “${substitute.title}”.` : "This is its overview.";
     note(`The link leads to the view “${wanted}”, but this page has no such view. ${instead}`);

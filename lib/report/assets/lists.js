@@ -95,9 +95,9 @@ function testRow(test) {
 
 /**
  * Adds a list to a view. `groups` are [{key, label, tests}]; the user chooses one of them, or all. `rowsOf` turns a
- * group's matching tests into rows.
+ * group's matching tests into rows. `onconfiguration` receives the chosen configuration, at first and on each change.
  */
-function explorer(view, groups, rowsOf = (tests) => tests) {
+function explorer(view, groups, rowsOf = (tests) => tests, onconfiguration = () => {}) {
   const search = searchField(view.state.get("q") ?? "", () => update("typing"));
   const choices = [
     { key: "", label: "all", groups },
@@ -115,6 +115,8 @@ function explorer(view, groups, rowsOf = (tests) => tests) {
   );
   const linkedConfiguration = view.state.get("configuration");
   configuration.selectedIndex = configurations.indexOf(linkedConfiguration) + 1;
+  configuration.addEventListener("change", () => onconfiguration(configuration.value));
+  onconfiguration(configuration.value);
   const status = h("p.status", { role: "status" });
   const pane = h("section.card", { "aria-label": "The selected test" });
   const list = new VirtualList(testRow, (row, gesture) => {
@@ -185,18 +187,54 @@ function testElsewhere(name) {
 /** The number of causes that are listed above the failures at first. */
 const MAX_CAUSES = 6;
 
-/** Returns the view of the failures or the known failures, with their causes ranked. */
-function causesView(viewKey) {
+/** Returns the causes of the failures or of the known failures, as groups for `explorer`. */
+function causesOf(viewKey) {
   const causes = data.causes[viewKey].map(([label, indices]) => [label, indices.map((index) => tests[index])]);
   if (viewKey === "failures" && data.counts.infra_error > 0)
     causes.push([CATEGORIES.infra_error.label, tests.filter((test) => test.category === "infra_error")]);
-  const groups = causes.map(([label, tests]) => ({ key: label, label, tests }));
-  const link = ({ key, label, tests }) =>
-    h("a", { href: address(viewKey, { only: key }) }, h("strong.number", number(tests.length)), h("span", label));
+  return causes.map(([label, tests]) => ({ key: label, label, tests }));
+}
+
+/** A test moves between these two views when it is added to a list or removed from it. */
+const OTHER_FAILURES = new Map([
+  ["failures", { key: "known", noun: "known failure" }],
+  ["known", { key: "failures", noun: "unexpected failure" }],
+]);
+
+/** Counts the tests that the search and the cause in an address find in one of those views. */
+function countLinked(viewKey, state) {
+  const [query, cause] = [state.get("q"), state.get("only")];
+  if (!query && !cause) return 0;
+  const groups = causesOf(viewKey).filter(({ key }) => !cause || key === cause);
+  return groups.flatMap(({ tests }) => tests).filter(testMatcher(query ?? "")).length;
+}
+
+/** Returns the key of the view that has the tests that an address asks for, if they have moved there. */
+function movedTo(viewKey, state) {
+  const other = OTHER_FAILURES.get(viewKey)?.key;
+  return other && countLinked(viewKey, state) === 0 && countLinked(other, state) > 0 ? other : undefined;
+}
+
+/** Returns the view of the failures or the known failures, with their causes ranked. */
+function causesView(viewKey) {
+  const groups = causesOf(viewKey);
   return (view) => {
-    if (causes.some(([, tests]) => tests.length > 1))
-      view.element.append(h("section.card", h("h2", "Causes"), paged(h("div.causes"), groups, MAX_CAUSES, link)));
-    explorer(view, groups, inRows);
+    const card = h("section.card");
+    function showCauses(configuration) {
+      const isShown = (test) => !configuration || configurationOf(test) === configuration;
+      const counts = groups.map(({ key, tests }) => ({ key, count: tests.filter(isShown).length }));
+      const shown = counts.filter(({ count }) => count > 0);
+      if (configuration) shown.sort((one, other) => other.count - one.count);
+      const link = ({ key, count }) =>
+        h("a", { href: address(viewKey, { only: key, configuration }) }, h("strong.number", number(count)), h("span", key));
+      fill(card, h("h2", "Causes"), paged(h("div.causes"), shown, MAX_CAUSES, link));
+    }
+    if (groups.some(({ tests }) => tests.length > 1)) view.element.append(card);
+    explorer(view, groups, inRows, showCauses);
+    const other = OTHER_FAILURES.get(viewKey);
+    const count = countLinked(other.key, view.state);
+    const href = address(other.key, { ...Object.fromEntries(view.state), test: null });
+    if (count > 0) view.element.append(h("p.note", "Also found: ", h("a", { href }, counted(count, other.noun)), "."));
   };
 }
 

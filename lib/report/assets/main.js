@@ -104,4 +104,4 @@ start(
   ),
 );
 addEventListener("keydown", forwardArrow);
-route(main, VIEWS, markTab);
+route(main, VIEWS, markTab, movedTo);

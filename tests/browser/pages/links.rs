@@ -220,3 +220,64 @@ fn the_back_button_keeps_the_position_in_the_list_of_failures() {
     wait_for_details(browser, "mjsunit/t0");
     assert_eq!(browser.eval(position), scrolled);
 }
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn a_link_to_a_search_or_a_cause_follows_its_tests_into_the_known_failures() {
+    let (tree, mut browser) = two_failures();
+    let browser = &mut browser;
+    let cause = browser
+        .eval("document.querySelector('.causes a').hash")
+        .to_string();
+    let mut follow = |list: &str, hash: &str, parts: &[&str]| {
+        tree.file("known-failures.txt", list);
+        browser.eval(&format!("location.hash = {hash}"));
+        tree.subcommand(&["--html=report.html"]);
+        browser.reload();
+        assert_shows(browser, "main", parts);
+        assert_eq!(browser.errors(), [""; 0]);
+    };
+    let search = "'#failures?q=exited'";
+    follow(
+        "mjsunit/m\n",
+        search,
+        &["1 test", "Also found: 1 known failure"],
+    );
+    for list in ["mjsunit/m\nmjsunit/n\n", "mjsunit/*\n"] {
+        for hash in [search, &cause] {
+            follow(list, hash, &["now under “Known failures”", "2 tests"]);
+        }
+    }
+}
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn a_long_path_wraps_on_a_phone() {
+    let name = "prototype/getOrInsertComputed/getOrInsertComputed/getOrInsertComputed";
+    let tree = Fixture::with(&[(name, "echo \"$0:1: RangeError: no\"; false")]);
+    tree.run(&[]);
+    let browser = &mut Browser::start();
+    browser.viewport(390, 800);
+    open_report(browser, &tree, "");
+    assert_shows(browser, ".block h3", &["getOrInsertComputed.js:1"]);
+    assert!(!browser.scrolls_sideways());
+}
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn the_changes_show_a_new_failure_of_an_incomplete_run_and_a_flaky_test() {
+    let tree = Fixture::with(&[("a", ""), ("y", ""), ("z", "")]);
+    tree.file("known-failures.txt", "mjsunit/a PASS FAIL\n");
+    tree.subcommand(&[]);
+    tree.test("a", "false");
+    tree.test("b", "false");
+    tree.subcommand(&["--fail-fast", "-j1", "--no-sorting"]);
+    let browser = &mut Browser::start();
+    open_report(browser, &tree, "");
+    go_to(browser, "changes");
+    assert_shows(
+        browser,
+        "main",
+        &["1 newly failing, 1 flaky", "was not run"],
+    );
+}

@@ -207,3 +207,25 @@ fn the_banner_names_the_configuration_that_ended_early() {
     ];
     assert_shows(browser, "header .note.warn", &parts);
 }
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn the_causes_obey_the_filter_by_configuration() {
+    let everywhere = "echo \"$0:1: TypeError: everywhere\"; false";
+    let old = Fixture::with(&[("a", everywhere), ("b", "")]);
+    let new = Fixture::with(&[
+        ("a", everywhere),
+        ("b", "echo \"$0:1: RangeError: only here\"; false"),
+    ]);
+    let browser = &mut open_merged(&old, &new, &[]);
+    go_to(browser, "failures");
+    assert_shows(browser, ".causes", &["everywhere", "only here"]);
+    let filter = "document.querySelector('[aria-label=Configuration]')";
+    browser.eval(&format!(
+        "{filter}.value = 'old'; {filter}.dispatchEvent(new Event('change'))"
+    ));
+    assert!(!browser.text(".causes").contains("only here"));
+    browser.click(".causes a");
+    browser.wait_for("location.hash.includes('only=')");
+    assert_eq!(browser.eval(&format!("{filter}.value")), "old");
+}
