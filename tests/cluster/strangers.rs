@@ -332,7 +332,10 @@ async fn every_port_refuses_and_records_other_protocols_and_keeps_serving() {
     }
     // Links that are up are not affected.
     assert!(cluster.view(0, 1).await.unwrap().obstacle.is_none());
-    drop(silent);
+    // Merely closing a connection during the handshake would not be recorded.
+    for stream in &mut silent {
+        let _ = stream.write_all(&[0xff; 8]).await;
+    }
     let mut polls = Polls::new();
     let mut client = cluster.client(0).await;
     let tcp = loop {

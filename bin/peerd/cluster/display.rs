@@ -7,7 +7,7 @@ use flotilla_messages::port::activity::{
 use flotilla_messages::wording::counted;
 use flotilla_report::format::span;
 
-use super::{ClusterMember, ClusterSnapshot};
+use super::{ClusterMember, ClusterSnapshot, MemberState};
 
 /// The headings of [`numbers`].
 pub const COLUMNS: [&str; 5] = ["Running", "Tests/s", "Queued", "Load", "Store"];
@@ -70,6 +70,7 @@ pub fn charts(cluster: &ClusterSnapshot, members: &[ClusterMember<'_>]) -> [Clus
     };
     let slots: u32 = members
         .iter()
+        .filter(|member| matches!(member.state, MemberState::Busy | MemberState::Ready))
         .filter_map(|member| member.activity.and(member.slots))
         .map(u32::from)
         .sum();

@@ -394,7 +394,7 @@ pub struct PeerView {
     pub revocation: Option<String>,
     /// Milliseconds since its last datagram.
     pub heard: Option<u64>,
-    /// Whether it is on the network, as far as discovery or a link shows.
+    /// Whether it is on the network, as far as discovery, a link or its rejection of one shows.
     pub present: bool,
     /// The state of the link to it.
     pub link: LinkView,

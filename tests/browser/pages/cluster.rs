@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
@@ -177,4 +177,29 @@ fn an_open_tab_ignores_whoever_takes_the_port() {
         assert!(!browser.text("#clock").contains("forged"));
         assert!(!heard.try_recv().unwrap().contains(proof.as_str().unwrap()));
     }
+}
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn a_draining_or_distrusting_peer_has_no_slots_and_a_closed_handshake_is_no_refusal() {
+    let mut browser = Browser::start();
+    let (own, peer) = (Machine::with_page("alpha"), Machine::with_page("beta"));
+    let lan = Lan::new();
+    lan.start(&own);
+    lan.start(&peer);
+    befriend(&own, &peer);
+    log_in(&mut browser, &own);
+    shows(&mut browser, "body", "in 4 slots");
+
+    // This is the start of a TLS record.
+    let mut abandoned = TcpStream::connect(own.ports().unwrap().status).unwrap();
+    abandoned.write_all(&[22, 3, 1]).unwrap();
+    drop(abandoned);
+    peer.done(&["drain"]);
+    shows(&mut browser, "body", "in 2 slots");
+    assert!(!browser.text("body").contains("handshake"));
+
+    peer.done(&["revoke", "alpha"]);
+    shows(&mut browser, "#machines", "no longer trusts this machine");
+    assert!(!browser.text("#machines").contains("away"));
 }

@@ -73,7 +73,7 @@ pub fn view(
         barred: trust_status.is_some_and(|trust_status| trust_status.barred),
         revocation: trust_status.and_then(|trust_status| revocation(trust_status, from)),
         heard: since_heard.map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
-        present: record.is_present(),
+        present: record.is_present() || is_rejecting(record),
         link: record.link.clone().unwrap_or(LinkView::None),
         remedy: unusable
             .as_ref()
@@ -83,6 +83,15 @@ pub fn view(
         name: record.name(),
         first_name: record.entry.first_name.clone(),
     }
+}
+
+/// Whether the peer answered the last attempt to connect by rejecting this machine's key. Without
+/// discovery, nothing else shows that it is running.
+fn is_rejecting(record: &PeerRecord) -> bool {
+    let Some(LinkView::Down { cause, .. }) = &record.link else {
+        return false;
+    };
+    *cause == LinkFailure::Distrust && record.gone.is_none()
 }
 
 /// Returns who has revoked a peer and when, as far as is known.

@@ -370,6 +370,10 @@ impl<M: WireMessage> Link<M> {
         let stranger = self.allowance == MessageAllowance::OneMessage;
         match &self.permit {
             Some(_) if end == LinkEnd::PortProbe => log::debug!("{} ended: {end}", self.shown()),
+            // The other side gave up the handshake, as peers do while this daemon is suspended.
+            Some(_) if self.peer_identity.is_none() && matches!(end, LinkEnd::Cut(_)) => {
+                log::debug!("{} ended: {end}", self.shown());
+            }
             Some(permit) if !self.is_known_to_owner || (stranger && !end.is_graceful()) => {
                 let peer = self.peer_identity.map(|(_, peer, _)| peer);
                 permit.gate().record_refusal(
