@@ -32,6 +32,7 @@ use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::wording::counted;
 use flotilla_net::trust::identity::{HomeDir, Identity};
 use flotilla_os::stdio::set_inherited_cloexec;
+use flotilla_report::{exit_with_usage_error, print_error};
 use flotilla_store::VerificationReport;
 use flotilla_store::blobs::verify_and_clean_store;
 use flotilla_store::workspace::verify_and_mark_workspaces;
@@ -42,13 +43,21 @@ use crate::{helper_process, manual};
 pub fn main(args: Vec<OsString>) -> std::process::ExitCode {
     set_inherited_cloexec();
     manual::complete_and_exit_if_requested(PeerdCli::command);
-    helper_process::run(&args).unwrap_or_else(|| u8::from(run(parse())).into())
+    helper_process::run(&args).unwrap_or_else(|| u8::from(run(parse(&args))).into())
 }
 
 /// Parses the command line. Exits after printing help or a usage error.
-fn parse() -> PeerdCli {
-    let matches = manual::with_short_help(PeerdCli::command()).get_matches();
-    PeerdCli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
+fn parse(args: &[OsString]) -> PeerdCli {
+    let command = manual::with_short_help(PeerdCli::command());
+    let subcommand = args.iter().find_map(|word| command.find_subcommand(word));
+    let name = match subcommand {
+        Some(subcommand) => format!("peerd {}", subcommand.get_name()),
+        None => "peerd".to_owned(),
+    };
+    command
+        .try_get_matches()
+        .and_then(|matches| PeerdCli::from_arg_matches(&matches))
+        .unwrap_or_else(|error| exit_with_usage_error(&name, error))
 }
 
 /// The initial `peerd.toml`, with every setting commented out.
@@ -89,7 +98,7 @@ fn run(cli: PeerdCli) -> ExitCode {
         }
         Err(error) => {
             if !error.is_reported() {
-                notice!("peerd: {error}");
+                print_error("peerd", &error);
             }
             error.exit_code()
         }

@@ -15,12 +15,15 @@ mod resolve;
 
 use std::ffi::OsString;
 
-use clap::ArgMatches;
 use clap::error::ErrorKind;
+use clap::{ArgMatches, ValueEnum};
 use flotilla_messages::ExitCode;
 use flotilla_os::explain_thread_panics;
 use flotilla_os::stdio::set_inherited_cloexec;
 use flotilla_plan::request::CallerEnvironment;
+use flotilla_report::exit_with_usage_error;
+use flotilla_report::terminal::ColorChoice;
+use flotilla_run::print_error;
 use flotilla_suites::TreeLayout;
 use log::LevelFilter;
 
@@ -39,12 +42,18 @@ pub fn main(words: Vec<OsString>) -> std::process::ExitCode {
 
 /// Runs a subcommand or the tests. Returns the exit code.
 fn run(words: &[OsString]) -> ExitCode {
+    // An error can precede the parsing of the option.
+    if let Some(typed) = args::value_among(words, "--color")
+        && let Ok(color) = ColorChoice::from_str(&typed.to_string_lossy(), false)
+    {
+        color.apply_to_messages();
+    }
     let environment = resolve::current_environment();
     let here = environment.here.clone().unwrap_or_default();
     let (name, rest) = match subcommand::find(words, &here) {
         Ok(found) => found.unwrap_or(("run", words)),
         Err(error) => {
-            notice!("runner: {error}");
+            print_error(&error);
             return ExitCode::Usage;
         }
     };
@@ -60,7 +69,7 @@ fn run(words: &[OsString]) -> ExitCode {
 /// Runs a subcommand, or prints its help or usage error.
 fn parse_and_run(name: &str, words: &[OsString], environment: &CallerEnvironment) -> ExitCode {
     if let Err(error) = flotilla_plan::slots::ensure_descriptors_to_start() {
-        notice!("runner: {error}");
+        print_error(&error);
         return ExitCode::Broken;
     }
     match parse(name, words) {
@@ -74,7 +83,11 @@ fn parse_and_run(name: &str, words: &[OsString], environment: &CallerEnvironment
         Err(error) => {
             let root = environment.here.as_deref().and_then(resolve::find_root);
             let layout = root.map_or(TreeLayout::Plain, |root| TreeLayout::at(&root, None));
-            args::help::with_tip(error, layout).exit()
+            let command = match name {
+                "run" => "runner".to_owned(),
+                _ => format!("runner {name}"),
+            };
+            exit_with_usage_error(&command, args::help::with_tip(error, layout))
         }
     }
 }

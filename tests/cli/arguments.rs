@@ -402,7 +402,7 @@ fn subcommands_are_first_words_only() {
     refused(&tree, &["shell"], 2, &["'shell'"]);
     refused(&tree, &["history"], 2, &["'history'"]);
     for word in ["history", "diff"] {
-        let usage = format!("Usage: runner {word} ");
+        let usage = format!("see 'runner {word} --help'");
         assert_output(&tree.subcommand(&[word, "--no-such-option"]), 2, &[&usage]);
     }
 }

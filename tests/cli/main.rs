@@ -26,6 +26,7 @@ mod costs;
 mod ctest;
 mod diff;
 mod engine_forks;
+mod error_style;
 mod expectations;
 mod failures;
 mod false_passes;

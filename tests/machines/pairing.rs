@@ -179,7 +179,7 @@ fn a_person_who_sees_another_code_says_no_and_nothing_is_approved() {
     for person in [&mut a, &mut b] {
         until("there is nobody else", || person.exit_code() == Some(1));
         assert!(
-            person.screen().contains("peerd: no machine was paired"),
+            person.screen().contains(" no machine was paired"),
             "{}",
             person.screen()
         );

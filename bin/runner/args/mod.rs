@@ -234,7 +234,8 @@ pub fn join_optional_values(given: impl IntoIterator<Item = OsString>) -> Vec<Os
 
 /// Extracts the values from a command line that clap has accepted.
 pub fn from_matches<A: FromArgMatches>(matches: &ArgMatches) -> A {
-    A::from_arg_matches(matches).unwrap_or_else(|error| error.exit())
+    A::from_arg_matches(matches)
+        .unwrap_or_else(|error| flotilla_report::exit_with_usage_error("runner", error))
 }
 
 /// Finds an option's value, as `--option value` or `--option=value`, in arguments that cannot be

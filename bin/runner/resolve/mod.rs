@@ -67,6 +67,10 @@ pub fn resolve(
         environment,
     };
     let (request, build_note) = with_latest_builds(given.request(), mode);
+    let console = request.outputs.console.as_ref();
+    if let Some(color) = console.and_then(|console| console.color) {
+        color.apply_to_messages();
+    }
 
     notes::of_settings(&config, &given)
         .into_iter()

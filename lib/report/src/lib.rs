@@ -75,6 +75,6 @@ pub use results::context::{
 };
 pub use results::slowest::DEFAULT_SLOW_TESTS_CUTOFF;
 pub use results::summary::summary_line;
-pub use text::notice::for_stderr;
+pub use text::notice::{exit_with_usage_error, print_error, print_notice};
 pub use text::stream::{Console, TextStyle};
 pub use text::{format, printable, terminal};

@@ -62,6 +62,9 @@ impl Terminal {
                     .filter_map(|(name, value)| Some((name, value?))),
             )
             .env("TERM", "xterm");
+        if let Some(dir) = command.get_current_dir() {
+            session.current_dir(dir);
+        }
         let side = || Stdio::from(self.descriptor());
         session
             .stdin(side())

@@ -130,5 +130,5 @@ pub fn print_error(error: &dyn std::fmt::Display) {
     } else {
         ""
     };
-    notice!("runner: {text}{hint}");
+    flotilla_report::print_error("runner", &format_args!("{text}{hint}"));
 }

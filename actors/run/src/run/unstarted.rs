@@ -17,7 +17,7 @@ use flotilla_report::{Console, ProgressStyle, ReporterContext, ScoreAccumulator,
 use flotilla_suites::OpenError;
 
 use super::context::RunContext;
-use super::record::{FinishedRun, RunError};
+use super::record::{FinishedRun, RunError, print_error};
 use crate::outputs::{
     EventRecording, FinalEventStage, ReporterSet, report_files, reserve_list, run_info,
 };
@@ -99,7 +99,7 @@ pub(super) fn finish(
     for error in &reporters.errors {
         // The error that stopped the run has already been printed and is part of the conclusion.
         if end.cause != Some(error.to_string()) {
-            notice!("runner: {error}");
+            print_error(error);
             reporters.files.delivery.lose(error);
         }
     }

@@ -4,14 +4,16 @@
 //! generated and lists them all.
 
 use std::ffi::OsString;
+use std::io::{self, Write};
 use std::path::PathBuf;
 
 use clap::Command;
 use flotilla_messages::ExitCode;
 use flotilla_messages::suggestion::{hint, nearest};
+use flotilla_report::terminal::ColorChoice;
+use flotilla_report::{Console, TextStyle};
 
 use super::error::CommandError;
-use super::output::print;
 use crate::runner::args::{SUBCOMMANDS, value_among};
 use crate::runner::resolve::find_root;
 
@@ -76,6 +78,40 @@ pub fn print_run_help(args: &[OsString], generated: &clap::Error) -> ExitCode {
     ExitCode::Success
 }
 
+/// Prints a page in the styles of the parser's help.
+fn print(page: &str) -> io::Result<()> {
+    let console = Console::new(ColorChoice::for_messages());
+    let mut out = String::new();
+    for line in page.lines() {
+        out += &(styled(line, &console) + "\n");
+    }
+    io::stdout().write_all(out.as_bytes())
+}
+
+/// Underlines a heading, and emphasizes the option or command that starts a row.
+fn styled(line: &str, console: &Console) -> String {
+    const USAGE: &str = "Usage:";
+    if let Some(rest) = line.strip_prefix(USAGE) {
+        return console.styled(TextStyle::Heading, USAGE) + &styled(rest, console);
+    }
+    let text = line.trim_start();
+    let indent = &line[..line.len() - text.len()];
+    if indent.is_empty() && line.starts_with(char::is_uppercase) && line.ends_with(':') {
+        return console.styled(TextStyle::Heading, line);
+    }
+    let is_typed = ["-", "runner ", "peerd "]
+        .iter()
+        .any(|start| text.starts_with(start));
+    let end = match text.find("  ") {
+        Some(gap) => gap,
+        // The description is on the next line. Further right, this would be part of a description.
+        None if is_typed && (1..=USAGE.len() + 1).contains(&indent.len()) => text.len(),
+        None => return line.to_owned(),
+    };
+    let (first, rest) = text.split_at(end);
+    format!("{indent}{}{rest}", console.styled(TextStyle::Strong, first))
+}
+
 fn has_arg_starting_with(args: &[OsString], start: &str) -> bool {
     args.iter()
         .any(|word| word.as_encoded_bytes().starts_with(start.as_bytes()))
@@ -98,10 +134,10 @@ pub fn main(args: &[OsString], mut whole: Command) -> Result<ExitCode, CommandEr
     } else {
         let topics = topics();
         return Err(CommandError::NoMatch(format!(
-            "no help for '{name}'{}\n    guides: {}\n    subcommands: {}",
+            "no help for '{name}'{}\nhelp: the guides are {}\nhelp: the subcommands are {}",
             hint(nearest(&name, topics.into_iter().chain(SUBCOMMANDS))),
-            topics.join(" "),
-            SUBCOMMANDS.join(" ")
+            topics.join(", "),
+            SUBCOMMANDS.join(", ")
         )));
     }
     Ok(ExitCode::Success)

@@ -6,7 +6,6 @@ mod records;
 
 use std::io::{self, Write};
 
-use clap::error::ErrorKind;
 use clap::{ArgMatches, Command, CommandFactory, Parser};
 use flotilla_messages::ExitCode;
 use flotilla_messages::name::{PrintedName, unquote};
@@ -78,10 +77,9 @@ pub fn main(
         words.push(failure.into());
     }
     let (test, named_run @ ([] | [_])) = words.split_at(1) else {
-        let message = "expected one TEST, and at most one RUN";
-        command()
-            .error(ErrorKind::WrongNumberOfValues, message)
-            .exit()
+        return Err(CommandError::NoMatch(
+            "expected one TEST, and at most one RUN\nhelp: see 'runner why --help'".into(),
+        ));
     };
     let inquiry = Inquiry {
         given: run,

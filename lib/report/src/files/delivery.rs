@@ -228,7 +228,7 @@ impl DeliveryTracker {
     /// Prints why a report could not be written, and records it as lost.
     pub(super) fn report_loss(&self, path: &Path, source: io::Error) {
         let error = ReportError::new(path, source);
-        notice!("runner: {error}");
+        crate::print_error("runner", &error);
         self.lose(&error);
     }
 }

@@ -391,7 +391,7 @@ impl ReportFile {
     /// Writes the whole file. If that fails, prints the error to standard error.
     pub fn write_or_warn(&self, bytes: &[u8]) {
         if let Err(error) = self.write(bytes) {
-            notice!("runner: {error}");
+            crate::print_error("runner", &error);
         }
     }
 

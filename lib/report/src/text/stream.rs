@@ -1,9 +1,17 @@
 //! Writes to standard output, which may be a terminal, a file on a full disk or a broken pipe.
 
 use std::io::{self, Write};
+use std::sync::LazyLock;
 
+use regex::Regex;
+use textwrap::core::Word;
+
+use crate::text::constant_regex;
 use crate::text::printable::{is_in_github_actions, printable, printable_text, without_commands};
 use crate::text::terminal::{self, ColorChoice};
+
+/// The start of a line that says what to do about a message.
+pub(super) const HELP: &str = "help: ";
 
 /// The semantic style of a piece of text. Color only adds emphasis: the text must be clear without
 /// it.
@@ -21,6 +29,10 @@ pub enum TextStyle {
     Bad,
     /// A failure message, or the summary of a failed run.
     Message,
+    /// The prefix of a warning.
+    Warning,
+    /// A heading in help.
+    Heading,
     /// The verdict that heads a failure.
     Verdict,
     /// A source location, or the progress bar.
@@ -39,6 +51,8 @@ impl TextStyle {
             Self::Good => "32",
             Self::Bad => "31",
             Self::Message => "1;31",
+            Self::Warning => "1;33",
+            Self::Heading => "1;4",
             Self::Verdict => "1;7;31",
             Self::Place => "36",
             Self::Percent => "34",
@@ -116,8 +130,8 @@ impl Console {
         }
     }
 
-    /// Indents a line and word-wraps it to the terminal's width. Words are never split, so that
-    /// names can be copied. In a pipe, the line is not wrapped, so that it can be searched.
+    /// Indents a line and word-wraps it to the terminal's width. Words and commands are never
+    /// split, so that they can be copied. In a pipe, the line is not wrapped, so that it can be searched.
     pub fn wrapped(&self, indent: &str, line: &str) -> String {
         if line.is_empty() {
             return String::new();
@@ -146,6 +160,7 @@ impl Console {
         textwrap::Options::new(self.columns().unwrap_or(usize::MAX))
             .subsequent_indent(indent)
             .break_words(false)
+            .word_separator(textwrap::WordSeparator::Custom(unbreakable_pieces))
             .word_splitter(textwrap::WordSplitter::NoHyphenation)
     }
 
@@ -193,6 +208,22 @@ impl Console {
             }
         }
     }
+}
+
+/// Splits a line where it may wrap: at spaces outside quotes. A second colon in a `help: ` line
+/// introduces a command or code, so the rest of that line is one piece.
+fn unbreakable_pieces(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
+    static PIECE: LazyLock<Regex> =
+        LazyLock::new(|| constant_regex(r"^ +|(?:`[^`]*`|\B'[^']*'\B|[^ ])+ *"));
+    let mut pieces = Vec::new();
+    for piece in PIECE.find_iter(line) {
+        pieces.push(Word::from(piece.as_str()));
+        if line.starts_with(HELP) && piece.start() > 0 && piece.as_str().ends_with(": ") {
+            pieces.push(Word::from(&line[piece.end()..]));
+            break;
+        }
+    }
+    Box::new(pieces.into_iter())
 }
 
 #[cfg(test)]

@@ -28,6 +28,32 @@ impl ColorChoice {
         self.decide(supports_escapes(), |name| std::env::var_os(name))
     }
 
+    /// Makes this the choice for the process's messages on standard error and for its help. They
+    /// are printed in too many places to pass it along, so it is kept where the parser keeps it.
+    pub fn apply_to_messages(self) {
+        match self {
+            Self::Auto => colorchoice::ColorChoice::Auto,
+            Self::Always => colorchoice::ColorChoice::Always,
+            Self::Never => colorchoice::ColorChoice::Never,
+        }
+        .write_global();
+    }
+
+    /// Returns the choice that was [applied](Self::apply_to_messages) last.
+    pub fn for_messages() -> Self {
+        match colorchoice::ColorChoice::global() {
+            colorchoice::ColorChoice::Auto => Self::Auto,
+            colorchoice::ColorChoice::Never => Self::Never,
+            _ => Self::Always,
+        }
+    }
+
+    /// Whether to use colors on standard error.
+    pub(super) fn is_on_for_stderr() -> bool {
+        let capable = io::stderr().is_terminal() && !is_dumb();
+        Self::for_messages().decide(capable, |name| std::env::var_os(name))
+    }
+
     /// Whether a style that explicitly requests colors should use them, even if standard output is
     /// not a terminal.
     pub fn is_on_when_requested(self) -> bool {

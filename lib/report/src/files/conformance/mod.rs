@@ -119,7 +119,7 @@ impl ConformanceReporter {
             match file.write(text.as_bytes()) {
                 Ok(()) if is_first_end => file.announce(),
                 Ok(()) => {}
-                Err(error) => notice!("runner: {error}"),
+                Err(error) => crate::print_error("runner", &error),
             }
         }
     }
