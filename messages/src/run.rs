@@ -47,6 +47,9 @@ pub struct BuildHeader {
     /// The programs that run the tests, separated by commas: paths relative to the root, or
     /// `built-in shell`.
     pub engine: String,
+    /// How the console names those programs: briefly, or each of them with `--verbose`. A log
+    /// doesn't keep this.
+    pub shown_programs: Option<String>,
     /// The selected variants, in the order they run.
     pub variants: Vec<String>,
     /// The version whose rules apply, such as `V8 9.2`, with `--report` or `--verbose`.

@@ -154,3 +154,25 @@ fn init_finds_test262_behind_a_symlink() {
     );
     runner(&tree, "built-ins/Array/pass", 0);
 }
+
+#[test]
+fn the_header_counts_the_programs_beside_the_engine_and_names_the_others() {
+    let tree = Fixture::empty();
+    for (suite, program) in [
+        ("a", "out/api"),
+        ("b", "out/fuzzer"),
+        ("c", "out/myjs"),
+        ("d", "tools/lint"),
+    ] {
+        tree.program(program, "#!/bin/sh\n");
+        tree.file(&format!("test/{suite}/one.txt"), "");
+        let settings = format!("files = ['*.txt']\ncommand = ['{{root}}/{program}', '{{file}}']");
+        tree.file(&format!("test/{suite}/suite.toml"), settings);
+    }
+    tree.file("test/c/suite.toml", "files = ['*.txt']");
+    tree.file("runner.toml", "shell = 'out/myjs'");
+    let brief = "with out/myjs and 2 other programs beside it, tools/lint\n";
+    assert_output(&tree.subcommand(&[]), 0, &[brief]);
+    let all = "with out/myjs, out/api, out/fuzzer, tools/lint\n";
+    assert_output(&tree.subcommand(&["-v"]), 0, &[all]);
+}

@@ -6,7 +6,7 @@ use flotilla_suites::{BuildMatrix, RepeatSettings, TreeDescription};
 /// The optional parts of a header.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct HeaderParts {
-    /// The version whose rules apply (`--report`, `--verbose`).
+    /// The version whose rules apply, and every program (`--report`, `--verbose`).
     pub rules: bool,
     /// The number of tests for each expected outcome (`--report`). Reads the source of each test.
     pub forecast: bool,
@@ -36,7 +36,13 @@ pub fn header(build_matrix: &BuildMatrix, parts: HeaderParts) -> RunHeader {
 }
 
 fn build(description: TreeDescription, rules: bool) -> BuildHeader {
+    let shown_programs = if rules && !description.programs.is_empty() {
+        description.programs.join(", ")
+    } else {
+        description.brief_programs()
+    };
     BuildHeader {
+        shown_programs: Some(shown_programs),
         product: description.has_product.then(|| description.product()),
         rules_version: if rules { description.version } else { None },
         build_dir: description.build_dir,

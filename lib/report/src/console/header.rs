@@ -92,7 +92,7 @@ fn build(build: &BuildHeader, is_brief: bool) -> Vec<String> {
         };
         lines.push(format!("Build found: {}{detected}", dir.display()));
     }
-    let engine = &build.engine;
+    let engine = build.shown_programs.as_ref().unwrap_or(&build.engine);
     let of = clause(" for ", build.product.as_ref(), "");
     let variants = match build.variants.as_slice() {
         [] => String::new(),

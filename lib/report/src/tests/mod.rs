@@ -188,6 +188,7 @@ fn header() -> RunHeader {
         local_only: None,
         name_parts: Vec::new(),
         builds: vec![BuildHeader {
+            shown_programs: None,
             build_dir: Some("out/build".into()),
             detected: vec!["asan".into(), "is_debug".into()],
             product: Some("x64.debug".into()),

@@ -1,7 +1,7 @@
 //! Describes a tree for the user, and names its build for the history.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use flotilla_messages::TestProgram;
 
@@ -37,6 +37,8 @@ pub struct TreeDescription {
     /// The programs that run the tests, for display only: a comma-separated list of paths relative
     /// to the root, or `built-in shell`.
     pub engine: String,
+    /// Each of those programs. The engine is the first, if a selected suite uses it.
+    pub programs: Vec<String>,
     /// The engine that runs scripts, unless all suites specify their programs.
     pub main_engine: Option<String>,
     /// Selected suites, in order.
@@ -54,6 +56,27 @@ impl TreeDescription {
     /// Returns the name that distinguishes the build from others, such as `x64.release`.
     pub fn product(&self) -> String {
         format!("{}.{}", self.arch, self.mode)
+    }
+
+    /// Names the first program, counts the others in its directory, and names those elsewhere.
+    pub fn brief_programs(&self) -> String {
+        let Some((first, others)) = self.programs.split_first() else {
+            return self.engine.clone();
+        };
+        let dir = Path::new(first).parent();
+        let (beside, elsewhere): (Vec<_>, Vec<_>) = others
+            .iter()
+            .map(String::as_str)
+            .partition(|program| Path::new(program).parent() == dir);
+        if elsewhere.len() >= MAX_NAMED_PROGRAMS {
+            return self.engine.clone();
+        }
+        let start = match beside[..] {
+            [] => first.clone(),
+            [only] => format!("{first}, {only}"),
+            _ => format!("{first} and {} other programs beside it", beside.len()),
+        };
+        Vec::from_iter([start.as_str()].into_iter().chain(elsewhere)).join(", ")
     }
 
     /// Returns a label for each build of a run: its architecture and mode, plus its directory if those are
@@ -126,6 +149,7 @@ impl TreeDescription {
             mode: build.mode.label().into(),
             detected: build.detected.clone(),
             variants: Vec::new(),
+            programs: Vec::new(),
             main_engine,
             engine,
             suites: Vec::new(),
@@ -144,7 +168,11 @@ impl TestTree {
     /// Returns a description of this tree and of the selected tests.
     pub fn description(&self) -> TreeDescription {
         let engines: BTreeSet<String> = self.programs().map(shown).collect();
+        let of_project = TreeDescription::new(&self.project);
+        let mut programs = Vec::from_iter(engines.iter().cloned());
+        programs.sort_by_key(|program| *program != of_project.engine);
         TreeDescription {
+            programs,
             variants: crate::common::owned(&self.running_variants()),
             // There is no engine only if all suites are custom ones whose tests are themselves
             // programs.
@@ -156,7 +184,7 @@ impl TestTree {
                 Vec::from_iter(engines).join(", ")
             },
             suites: self.suites.iter().map(|suite| suite.name.clone()).collect(),
-            ..TreeDescription::new(&self.project)
+            ..of_project
         }
     }
 }

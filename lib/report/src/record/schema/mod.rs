@@ -35,16 +35,21 @@ macro_rules! forms {
 macro_rules! convert {
     ($own:ident, $form:ident { $($field:ident),* $(,)? }
         $(converted { $($own_field:ident => $form_field:ident: $to:expr, $back:expr;)* })?
+        $(unlogged { $($unlogged:ident),* })?
     ) => {
         impl From<$own> for $form {
-            fn from($own { $($field,)* $($($own_field,)*)? }: $own) -> Self {
+            fn from($own { $($field,)* $($($own_field,)*)? $($($unlogged: _,)*)? }: $own) -> Self {
                 Self { $($field,)* $($($form_field: $to($own_field),)*)? }
             }
         }
 
         impl From<$form> for $own {
             fn from($form { $($field,)* $($($form_field,)*)? }: $form) -> Self {
-                Self { $($field,)* $($($own_field: $back($form_field),)*)? }
+                Self {
+                    $($field,)*
+                    $($($own_field: $back($form_field),)*)?
+                    $($($unlogged: None,)*)?
+                }
             }
         }
     };

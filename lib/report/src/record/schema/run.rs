@@ -366,7 +366,7 @@ convert! {
     BuildHeader, BuildForm { engine, variants, detected, product } converted {
         build_dir => dir: dir_text, dir_of;
         rules_version => rules: identity, identity;
-    }
+    } unlogged { shown_programs }
 }
 
 fn dir_text(dir: Option<PathBuf>) -> Option<String> {
