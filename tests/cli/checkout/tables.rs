@@ -44,7 +44,8 @@ fn a_plain_run_has_what_a_loop_adds_and_no_warning() {
         .unwrap());
     assert_output(&ran, 0, &["2 tests: 1 passed, 1 known failure"]);
     assert_eq!(ran.stderr(), "");
-    assert!(!tree.path("tools/testrunner/__pycache__").exists());
+    // The bytecode makes the next run start sooner.
+    assert!(tree.path("tools/testrunner/__pycache__").exists());
 }
 
 #[test]
@@ -124,7 +125,7 @@ fn without_python_the_literal_part_of_a_table_still_counts() {
 #[ignore = "needs python3"]
 fn python_2_is_named() {
     let tree = tree();
-    let as_python_2 = r#"exec python3 -c "import sys; sys.version_info = (2, 7, 18); $3""#;
+    let as_python_2 = r#"exec python3 -c "import sys; sys.version_info = (2, 7, 18); $2""#;
     is_whole_and_doubted(
         &list_tree(&tree, as_python_2, &[]),
         &[WITHOUT_PYTHON, "python3 is Python 2.7"],

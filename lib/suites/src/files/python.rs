@@ -57,7 +57,7 @@ impl PythonScript {
             "import os; exec(os.environ.pop(\"{SOURCE_VARIABLE}\"))  # {}",
             self.purpose
         );
-        let mut argv = [crate::common::python(), "-B", "-c", &code]
+        let mut argv = [crate::common::python(), "-c", &code]
             .map(OsString::from)
             .to_vec();
         argv.extend(args);
