@@ -24,6 +24,7 @@ import re
 import shlex
 import sys
 import types
+import typing
 import zlib
 
 ROOT = os.getcwd()
@@ -301,6 +302,20 @@ def speed_up_loading(selection):
     testsuite.TestSuite.ListTests = list_once
 
 
+def list_programs_once() -> None:
+  """A loader lists its tests to count them, and again to load them. For compiled tests, that starts a program."""
+  testsuite = sys.modules['testrunner.local.testsuite']
+  initialize = testsuite.TestLoader.__init__
+
+  def initialize_with_cache(loader: typing.Any, *args: object, **kwargs: object) -> None:
+    list_names = loader._list_test_filenames
+    if not isinstance(loader, testsuite.GenericTestLoader):
+      loader._list_test_filenames = functools.cache(lambda: list(list_names()))
+    initialize(loader, *args, **kwargs)
+
+  testsuite.TestLoader.__init__ = initialize_with_cache
+
+
 def cache_resolved_paths():
   """V8 resolves the build directory again for every test. Relative paths depend on the current directory, so are not cached."""
   resolve = pathlib.Path.resolve
@@ -326,6 +341,7 @@ class Runner(standard_runner.StandardTestRunner):
       with contextlib.suppress(*CHANGED_INTERFACE):
         speed_up_loading(selection)
         narrow_walks(selection)
+        list_programs_once()
     return [name for name in super()._args_to_suite_names(selection, *args) if name not in LEFT_OUT]
 
   def _create_progress_indicators(self, *_):
