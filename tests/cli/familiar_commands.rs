@@ -82,13 +82,13 @@ fn no_report_overwrites_a_file_of_a_suite() {
         "--html",
         "--write-expectations",
     ] {
-        let [of_file, of_suite] = match option {
-            "--write-expectations" => ["which selects tests"; 2],
-            "--html" => ["it is a file of the suite mjsunit", "which selects tests"],
-            _ => ["it is a file of the suite mjsunit", "it is a suite"],
+        let of_file = match option {
+            "--write-expectations" => "which selects tests",
+            _ => "it is a file of the suite mjsunit",
         };
         assert_output(&tree.subcommand(&[option, test]), 2, &[of_file]);
-        assert_output(&tree.subcommand(&[option, "mjsunit"]), 2, &[of_suite]);
+        let ran = tree.subcommand(&[option, "mjsunit"]);
+        assert_output(&ran, 2, &["which selects tests"]);
     }
     assert_eq!(fs::read(tree.path(test)).unwrap(), before);
 

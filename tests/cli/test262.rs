@@ -888,6 +888,29 @@ fn one_mode_runs_each_file_once_and_writes_nothing_of_the_other_mode() {
 }
 
 #[test]
+fn no_report_is_written_to_the_name_of_a_test() {
+    let tree = checkout();
+    for option in [
+        "--conformance",
+        "--events",
+        "--html",
+        "--json-report",
+        "--junit",
+        "--logfile",
+        "--wptreport",
+    ] {
+        for name in ["built-ins/Array", "built-ins/Array/pass"] {
+            let ran = tree.subcommand(&[option, name]);
+            assert_output(&ran, 2, &["which selects tests"]);
+            assert!(!tree.path("built-ins").exists(), "{option} {name}");
+        }
+    }
+    // This word is only a part of a name.
+    let ran = tree.subcommand(&["--junit", "pass", "built-ins/Array/pass"]);
+    assert_output(&ran, 0, &[]);
+}
+
+#[test]
 fn a_word_that_names_tests_is_no_list_to_write() {
     let tree = checkout();
     let test = "test/built-ins/Array/pass.js";

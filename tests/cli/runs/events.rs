@@ -254,6 +254,6 @@ fn a_test_or_a_suite_is_not_mistaken_for_the_log() {
         &runner(&tree, "--events test/mjsunit/passes.js", 2),
         "only overwrites event logs",
     );
-    printed(&runner(&tree, "--events mjsunit", 2), "it is a suite");
+    printed(&runner(&tree, "--events mjsunit", 2), "which selects tests");
     assert_eq!(text(&tree, "test/mjsunit/passes.js"), source);
 }

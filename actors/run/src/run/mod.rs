@@ -103,8 +103,8 @@ fn finish_with_error(
         }
     };
     let mut request = request.clone();
-    if let RunError::Plan(PlanError::PageNamesTests(_)) = error {
-        request.outputs.live.html = None;
+    if let RunError::Plan(PlanError::ReportsNameTests(paths)) = &error {
+        request.outputs.remove_files(paths);
     }
     let record = unstarted::finish(&request, context, end, Some(&error));
     if has_console && record.end.summary.stopped == Some(StopReason::NothingToRerun) {

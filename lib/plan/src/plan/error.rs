@@ -111,9 +111,9 @@ pub enum PlanError {
     /// The first word of the command prefix is not a program.
     #[error("--command-prefix: cannot start `{0}`: no such program in PATH")]
     MissingPrefix(String),
-    /// The argument after `--html` was meant as a TESTS argument.
-    #[error("will not write to '{}', which selects tests\nhelp: --html takes a file name, such as report.html", .0.display())]
-    PageNamesTests(PathBuf),
+    /// These paths of reports, of which there is at least one, were meant as TESTS arguments.
+    #[error("will not write to '{}', which selects tests\nhelp: the option takes the name of a report file", .0[0].display())]
+    ReportsNameTests(Vec<PathBuf>),
     /// The selected tests have no conformance score.
     #[error(
         "--conformance works only for test262 and WPT on any engine, or in a checkout of Node.js"
@@ -245,7 +245,7 @@ impl PlanError {
             | Self::HiddenValgrindErrors
             | Self::ValgrindOnScript(_)
             | Self::MissingPrefix(_)
-            | Self::PageNamesTests(_)
+            | Self::ReportsNameTests(_)
             | Self::SeveralScores
             | Self::BuildMatrix(_)
             | Self::Filter(_)

@@ -115,18 +115,8 @@ pub fn plan(request: &RunRequest, intent: PlanIntent) -> Result<TestPlan, PlanEr
         .policy
         .total_timeout()
         .and_then(|limit| Instant::now().checked_add(limit));
-    if let Some(list) = &request.outputs.reports.write_expectations
-        && intent == PlanIntent::Run
-        && selects_tests(list, request)
-    {
-        return Err(PlanError::ListNamesTests(list.clone()));
-    }
-    if let Some(page) = &request.outputs.live.html
-        && intent == PlanIntent::Run
-        && !page.is_file()
-        && selects_tests(page, request)
-    {
-        return Err(PlanError::PageNamesTests(page.clone()));
+    if intent == PlanIntent::Run {
+        check_output_paths(request)?;
     }
     let mut setup = TreeSetup::for_tests(request, intent)?;
     setup.options.listings.end = deadline;
@@ -186,18 +176,49 @@ fn conclude_rerun(
     Ok(plan)
 }
 
+/// Refuses a TESTS argument that became the path of an output, because the option's value was
+/// forgotten.
+fn check_output_paths(request: &RunRequest) -> Result<(), PlanError> {
+    let outputs = &request.outputs;
+    if let Some(list) = &outputs.reports.write_expectations
+        && selects_tests(list, !list.exists(), request)
+    {
+        return Err(PlanError::ListNamesTests(list.clone()));
+    }
+    let mut misread = Vec::new();
+    for path in outputs.files() {
+        // The report files refuse to overwrite an existing file of a suite.
+        let is_file_or_stream = path == Path::new("-") || (path.exists() && !path.is_dir());
+        // Scripts write `--junit results`, which must not break when a test gets that word in its
+        // name. A page needs its extension anyway.
+        let allows_substring = outputs.live.html.as_ref() == Some(path) && !path.exists();
+        if !is_file_or_stream && selects_tests(path, allows_substring, request) {
+            misread.push(path.clone());
+        }
+    }
+    if misread.is_empty() {
+        Ok(())
+    } else {
+        Err(PlanError::ReportsNameTests(misread))
+    }
+}
+
 /// Whether the path of an output would select tests if it were a TESTS argument.
-fn selects_tests(path: &Path, request: &RunRequest) -> bool {
+fn selects_tests(path: &Path, allows_substring: bool, request: &RunRequest) -> bool {
+    /// Finding out takes a second listing, which the usual names of outputs are spared.
+    const EXTENSIONS: [&str; 11] = [
+        "htm", "html", "json", "jsonl", "list", "log", "md", "svg", "tap", "txt", "xml",
+    ];
     if path
         .extension()
-        .is_some_and(|end| matches!(end.to_str(), Some("txt" | "list" | "html" | "htm")))
+        .is_some_and(|end| EXTENSIONS.iter().any(|usual| end == *usual))
     {
         return false;
     }
     let as_tests = RunRequest {
         selection: TestSelection {
             tests: vec![path.to_string_lossy().into_owned()],
-            allows_substring: !path.exists(),
+            allows_substring,
             ..TestSelection::default()
         },
         outputs: OutputOptions::default(),
@@ -217,7 +238,7 @@ fn print_hidden_directories(build_matrix: &BuildMatrix, request: &RunRequest) {
     for (name, file) in files {
         if typed.contains(&name)
             && file.with_extension("").is_dir()
-            && selects_tests(format!("{name}/").as_ref(), request)
+            && selects_tests(format!("{name}/").as_ref(), false, request)
         {
             notice!("runner: {name} selects one test; add '/' for the directory of that name");
         }

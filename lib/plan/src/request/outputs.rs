@@ -206,6 +206,23 @@ impl OutputOptions {
             .chain(live)
     }
 
+    /// Removes these paths from the [report files](Self::files).
+    pub fn remove_files(&mut self, paths: &[PathBuf]) {
+        let (reports, live) = (&mut self.reports, &mut self.live);
+        reports.conformance.retain(|path| !paths.contains(path));
+        for file in [
+            &mut reports.json_report,
+            &mut reports.junit,
+            &mut reports.logfile,
+            &mut reports.wptreport,
+            &mut live.html,
+            &mut live.markdown,
+            &mut live.events,
+        ] {
+            file.take_if(|path| paths.contains(path));
+        }
+    }
+
     /// Whether the run prints each command.
     pub fn is_verbose(&self) -> bool {
         self.console.as_ref().is_some_and(|console| console.verbose)
