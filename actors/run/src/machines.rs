@@ -24,6 +24,8 @@ pub struct PeerSearchContext<'a> {
 pub struct MachineReport {
     /// One row for each executor, this machine first.
     pub rows: Vec<ExecutorRow>,
+    /// Why the run would use no other machine.
+    pub why_no_peers: Option<String>,
     /// Whether a machine that the run would try to use is unusable.
     pub has_unusable: bool,
     /// The size in bytes of each top-level entry that peers would get, or with `--verbose` of each file.

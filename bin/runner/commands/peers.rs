@@ -44,6 +44,9 @@ pub fn main(request: &RunRequest) -> Result<ExitCode, CommandError> {
     })?;
     let console = Console::monochrome();
     let mut text = console.fitted(4, &table(&machines.rows));
+    if let Some(why) = &machines.why_no_peers {
+        text += &console.fitted(4, &format!("\nNo other machine is used: {why}\n"));
+    }
     if !machines.sent.is_empty() {
         text += "\nOther machines would get:\n";
     }

@@ -23,8 +23,6 @@ use super::network::{AvailablePeers, PeerSearchSetup};
 use super::peer_inputs::{decide_distribution, lazy_inputs};
 use crate::machines::{ExecutorRow, MachineReport, PeerSearchContext};
 
-/// The placeholder for the machine name in the row that explains why no peer is used.
-const NO_PEERS: &str = "(no peers)";
 /// The number of ignored paths, and of withheld ones, that are listed without `--verbose`.
 const MAX_LISTED_PATHS: usize = 20;
 
@@ -85,15 +83,16 @@ async fn check_network(
             rows.push(ExecutorRow::new(&peer, "peerd", Err(reason)));
         }
     }
-    if let Some(why) = network.why_no_peers() {
-        rows.push(ExecutorRow::new(NO_PEERS, "", Err(why)));
-    } else if let Some(why) = &network.why_no_daemons
+    let why_no_peers = network.why_no_peers().map(ToString::to_string);
+    if let Some(why) = &network.why_no_daemons
+        && why_no_peers.is_none()
         && !why.is_expected
     {
         rows.push(ExecutorRow::new("paired machines", "peerd", Err(why)));
     }
     let mut report = MachineReport {
         rows,
+        why_no_peers,
         has_unusable,
         sent: BTreeMap::new(),
         notes: Vec::new(),
@@ -102,10 +101,9 @@ async fn check_network(
         let note = error.to_string();
         if network.peers.is_ok() && network.is_wanted {
             // A run could not use any of the machines that have just answered.
-            let row = ExecutorRow::new(NO_PEERS, "", Err(note));
-            report.rows.push(row);
+            report.why_no_peers = Some(note);
             report.has_unusable = true;
-        } else if report.rows.iter().all(|row| row.details != note) {
+        } else if report.why_no_peers.as_ref() != Some(&note) {
             report.notes.push(note);
         }
     }
