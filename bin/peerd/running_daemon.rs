@@ -38,6 +38,10 @@ impl RunningDaemon {
 
     /// Like [`find`](Self::find), for commands that fail unless the daemon is running.
     pub fn require(home: &HomeDir) -> Result<Self, CommandError> {
+        // Before the first start, the home has no key to connect with.
+        if !home.key_file().exists() && !matches!(home.daemon_pid(), Ok(Some(_))) {
+            return Err(CommandError::NotRunning);
+        }
         Self::find(home)?.ok_or(CommandError::NotRunning)
     }
 

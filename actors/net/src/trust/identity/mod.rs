@@ -200,7 +200,7 @@ pub enum HomeError {
     #[error(transparent)]
     Io(#[from] FileError),
     /// There is no identity yet.
-    #[error("cannot read {}: there is no identity yet; create one with `peerd start`", .0.display())]
+    #[error("there is no identity yet in {}\nhelp: create one with `peerd start`", .0.display())]
     NoIdentity(PathBuf),
     /// The private key or another secret is accessible to other users.
     #[error("cannot use {}: its mode {mode:04o} lets others read it; if it has not leaked, run `chmod 600` on it", path.display())]
