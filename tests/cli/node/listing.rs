@@ -274,6 +274,14 @@ fn denos_list_selects_its_suites_and_a_list_of_known_failures_does_not() {
         &["1 test: 1 passed"],
     );
 
+    let why =
+        |options: &[&str]| tree.subcommand(&[&["why", "pummel/test-fails"], options].concat());
+    let excluded = "pummel is not in the group 'default'";
+    assert_output(&why(&[]), 0, &[excluded]);
+    let ran = why(&["--expectations=config.jsonc"]);
+    assert_output(&ran, 0, &["pummel/test-fails"]);
+    assert!(!ran.all().contains(excluded), "{}", ran.all());
+
     tree.file("known.txt", "pummel/test-fails\n");
     let ran = run("known.txt", &[]);
     assert_output(&ran, 0, &["1 test: 1 passed"]);

@@ -50,6 +50,7 @@ impl TestTree {
         // Suites are selected and filtered by name only. Opening a suite may run a program to list
         // its tests, so suites whose tests are all excluded are never opened.
         let context = SelectionContext::read(&project)?;
+        let default_suites = context.default_suites();
         let selection = context.select(&mut notes.warnings);
         if matches!(selection, Err(OpenError::NoSuites { .. })) {
             // V8's runner reports an unknown variant first, and with a different exit code.
@@ -164,6 +165,7 @@ impl TestTree {
             suites,
             expectation_files,
             directories,
+            default_suites,
             gaps,
             warnings,
             test_table: OnceLock::new(),

@@ -198,12 +198,9 @@ impl Explainer<'_> {
     fn not_by_default(&self) -> Option<String> {
         let tree = self.0.tree;
         let suite = &self.0.suite.name;
-        if tree.project.option_suites.contains(suite)
-            || tree
-                .run
-                .group(DEFAULT)?
-                .iter()
-                .any(|member| member.split('/').next() == Some(suite))
+        let mut members = tree.default_suites.iter();
+        if tree.run.group(DEFAULT).is_none()
+            || members.any(|member| member.split('/').next() == Some(suite))
         {
             return None;
         }

@@ -499,7 +499,7 @@ impl<'a> SelectionContext<'a> {
 
     /// Returns the suites that run if none is specified: the `default` group plus the suites
     /// that options define or in which an `--expectations` file selects tests, or else all suites.
-    fn default_suites(&self) -> Vec<String> {
+    pub(super) fn default_suites(&self) -> Vec<String> {
         let mut suites = self
             .run
             .group(DEFAULT)

@@ -49,6 +49,8 @@ pub struct TestTree {
     pub(super) expectation_files: Vec<Arc<ExpectationsFile>>,
     /// All directories that may be suites.
     pub(super) directories: BTreeSet<String>,
+    /// What runs if no tests are specified.
+    pub(super) default_suites: Vec<String>,
     pub(super) gaps: SelectionGaps,
     pub(super) warnings: Vec<String>,
     pub(super) test_table: OnceLock<TestTable>,
