@@ -34,7 +34,7 @@ pub struct Lease {
     pub urgent: bool,
     /// Whether this is a serial test being retried with nothing else running. If so, it runs
     /// without a private network namespace.
-    pub alone: bool,
+    pub is_solo_rerun: bool,
     /// See [`TestCase::uses_extra_slot`].
     pub uses_extra_slot: bool,
     /// See [`TestCase::retires_engines`].
@@ -51,7 +51,7 @@ impl Lease {
             test,
             attempt,
             urgent: false,
-            alone: false,
+            is_solo_rerun: false,
             uses_extra_slot: false,
             retires_engines: false,
             may_stay_local: false,

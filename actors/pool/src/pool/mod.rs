@@ -104,7 +104,7 @@ impl Handler<ExecutorOrder> for LocalPool {
                         cases: Arc::clone(&self.cases),
                     },
                     urgent: lease.urgent,
-                    alone: lease.alone,
+                    is_solo_rerun: lease.is_solo_rerun,
                 };
                 self.threads.run(leases.into_iter().map(queued).collect());
             }

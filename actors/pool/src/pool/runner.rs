@@ -65,13 +65,16 @@ impl Handler<RunNext> for ProcessRunner {
 
     fn handle(&mut self, _: RunNext, _: &mut Self::Context) {
         let Some(QueuedTest {
-            lease, test, alone, ..
+            lease,
+            test,
+            is_solo_rerun,
+            ..
         }) = self.shared_state.take()
         else {
             return;
         };
         let id = test.id(lease);
-        let mut ending = self.run_lease(lease, test, alone);
+        let mut ending = self.run_lease(lease, test, is_solo_rerun);
         if let Some(review) = &self.shared_state.pool_settings.review {
             review(id, &mut ending);
         }
@@ -83,7 +86,7 @@ impl Handler<RunNext> for ProcessRunner {
 
 impl ProcessRunner {
     /// Returns a result for the lease, even if its test panics.
-    fn run_lease(&mut self, lease: LeaseId, test: LeasedTest, alone: bool) -> LeaseResult {
+    fn run_lease(&mut self, lease: LeaseId, test: LeasedTest, is_solo_rerun: bool) -> LeaseResult {
         let id = test.id(lease);
         let shared_state = Arc::clone(&self.shared_state);
         let Some(switch) = shared_state.switch(self.slot) else {
@@ -119,7 +122,7 @@ impl ProcessRunner {
                 report: &*event_sink,
                 shared_state: &shared_state,
                 lease,
-                isolated: shared_state.pool_settings.isolates(&case, alone),
+                isolated: shared_state.pool_settings.isolates(&case, is_solo_rerun),
                 switch,
                 process_slot: &mut resources.process_slot,
                 scratch_dir: &mut resources.scratch_dir,

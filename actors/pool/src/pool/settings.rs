@@ -82,15 +82,15 @@ impl PoolSettings {
         self.unsent.as_ref()?.reason(&self.run.value(lease))
     }
 
-    /// Whether a test runs in a private network namespace. `alone` is
-    /// [`Lease::alone`](crate::executor::Lease::alone).
-    pub(super) fn isolates(&self, case: &TestCase, alone: bool) -> bool {
+    /// Whether a test runs in a private network namespace. `is_solo_rerun` is
+    /// [`Lease::is_solo_rerun`](crate::executor::Lease::is_solo_rerun).
+    pub(super) fn isolates(&self, case: &TestCase, is_solo_rerun: bool) -> bool {
         let needs_network = case
             .process
             .as_ref()
             .is_some_and(|process| process.needs_network);
         // A service would be unreachable from a private network namespace.
-        let shares_network = alone || needs_network || case.service.is_some();
+        let shares_network = is_solo_rerun || needs_network || case.service.is_some();
         case.serial && self.isolates_serial && !shares_network
     }
 }

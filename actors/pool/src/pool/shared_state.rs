@@ -273,8 +273,8 @@ pub struct QueuedTest {
     pub test: LeasedTest,
     /// Whether other tests are blocked on this one. If so, it starts before non-urgent leases.
     pub urgent: bool,
-    /// See [`Lease::alone`].
-    pub alone: bool,
+    /// See [`Lease::is_solo_rerun`].
+    pub is_solo_rerun: bool,
 }
 
 /// The test of a lease.
@@ -331,7 +331,7 @@ mod tests {
             lease: LeaseId(lease),
             test,
             urgent,
-            alone: false,
+            is_solo_rerun: false,
         }
     }
 

@@ -131,7 +131,7 @@ fn execute_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
                     lease: LeaseId(lease),
                     test,
                     urgent,
-                    alone: false,
+                    is_solo_rerun: false,
                 });
                 // Batch the leases that arrived together, so that the pool is woken only once.
                 if orders.buffer().is_empty() {

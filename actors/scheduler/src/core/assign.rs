@@ -232,7 +232,7 @@ impl SchedulerCore {
             .add(now, id, index, constraint.group, is_cross_check);
         self.requeued.set_lease(index, lease);
         log::debug!("{lease:?} gives {test:?} to {id:?} as attempt {attempt}");
-        let alone = self
+        let is_solo_rerun = self
             .requeued
             .get(index)
             .is_some_and(|test| test.reason == RequeueReason::Solo);
@@ -251,7 +251,7 @@ impl SchedulerCore {
             test,
             attempt,
             urgent,
-            alone,
+            is_solo_rerun,
             uses_extra_slot,
             retires_engines: false,
             may_stay_local: self.check_policy.checks_failures()

@@ -331,7 +331,7 @@ fn a_failure_beside_others_is_followed_by_an_attempt_alone() {
         assert_eq!(run.end_test(11, Outcome::Fail).verdicts(), []);
         assert_eq!(run.open_tests(), [1]);
         run.end_test(1, Outcome::Pass);
-        assert!(run.open[0].1.alone);
+        assert!(run.open[0].1.is_solo_rerun);
         run.end_test(11, alone);
         assert_eq!(run.all.verdicts(), [passed(1), verdict.after_retries(1)]);
     }

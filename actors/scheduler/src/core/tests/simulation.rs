@@ -401,7 +401,7 @@ impl World {
                 || !executor
                     .has
                     .iter()
-                    .any(|lease| lease.alone || is_alone(lease.test)),
+                    .any(|lease| lease.is_solo_rerun || is_alone(lease.test)),
             "it is not alone"
         );
         let mut busy = BTreeSet::new();
