@@ -7,10 +7,12 @@ use flotilla_os::PathExt;
 use flotilla_store::exclusion::{ExclusionPattern, is_excluded};
 use flotilla_suites::{InputScope, PeerInputs, ProgramRole, is_node_checkout, is_v8_checkout};
 
-use crate::mentions::mentioned_places;
+use crate::mentions::mentioned_paths;
 use crate::personal::{PersonalKind, PersonalRule};
-use crate::places::{follow_links, is_never_sent, is_part_of, is_within, link_chain, real_place};
 use crate::project::ProjectSettings;
+use crate::relative_paths::{
+    follow_links, is_never_sent, is_part_of, is_within, link_chain, real_rel_path,
+};
 use crate::scripts::is_script;
 
 /// What V8's tests load from outside their suites.
@@ -30,7 +32,7 @@ pub enum SendScope {
     Whole,
 }
 
-/// The files for one suite, or for all that run on one kind of peer. Paths are places.
+/// The files for one suite, or for all that run on one kind of peer. Paths are relative to the root.
 #[derive(Clone, Debug, Default)]
 pub struct ShipmentContents {
     /// The suites' programs and other needs. Their named paths have been moved to the fields below.
@@ -39,7 +41,7 @@ pub struct ShipmentContents {
     pub extent: SendScope,
     /// The named files and directories, and the symlinks that lead to them. None is below a symlink.
     pub named: BTreeSet<PathBuf>,
-    /// The named places at or below a symlink that leads out of the project.
+    /// The named relative paths at or below a symlink that leads out of the project.
     pub linked: BTreeSet<PathBuf>,
     /// The files and directories to send besides `named` and `linked`. They may vanish before they are read.
     pub listed: BTreeSet<PathBuf>,
@@ -65,7 +67,7 @@ impl ShipmentContents {
         let root = &project.root;
         let mut scope = inputs.scope;
         // A wrapper may start anything in the project, or else fall back to an installed engine.
-        let is_own_script = |path: &PathBuf| is_script(path) && real_place(root, path).is_some();
+        let is_own_script = |path: &PathBuf| is_script(path) && real_rel_path(root, path).is_some();
         if main_programs(&inputs).any(is_own_script) {
             scope = scope.max(InputScope::Sources);
         }
@@ -81,7 +83,7 @@ impl ShipmentContents {
 
         let mut paths = std::mem::take(&mut inputs.named);
         let helpers = helpers.iter().map(PathBuf::from);
-        paths.extend(helpers.filter(|place| root.join(place).exists()));
+        paths.extend(helpers.filter(|rel_path| root.join(rel_path).exists()));
         // A link below a named directory is not followed, unless it is named itself.
         let data_dirs = project.data_dirs.iter().filter(|dir| dir.is_symlink());
         let mut data_links = Vec::from_iter(data_dirs.filter_map(|dir| dir.path_in(root)));
@@ -110,8 +112,8 @@ impl ShipmentContents {
             mentions.clear();
         }
         let rule = PersonalRule::new(project, &contents.inputs);
-        for place in contents.named.iter().chain(&mentions) {
-            for step in link_chain(root, place) {
+        for rel_path in contents.named.iter().chain(&mentions) {
+            for step in link_chain(root, rel_path) {
                 if let Some(part) = rule.personal_part(&step)
                     && root.join(&step).exists()
                     && !step.ancestors().any(is_never_sent)
@@ -129,20 +131,20 @@ impl ShipmentContents {
     /// They don't go into `named`, because some are outputs that may be deleted before they are read. Returns the
     /// mentioned paths that tests may need on peers.
     fn add_mentions(&mut self, root: &Path, exclusions: &[ExclusionPattern]) -> BTreeSet<PathBuf> {
-        let mut mentions = mentioned_places(&self.inputs.mentions, root);
+        let mut mentions = mentioned_paths(&self.inputs.mentions, root);
         if self.extent != SendScope::Whole {
-            mentions.retain(|place| is_within(place, &self.named));
+            mentions.retain(|rel_path| is_within(rel_path, &self.named));
             return mentions;
         }
         let named = std::mem::take(&mut self.named);
         // Skip the suite's programs. They are sent separately, even from outside the project.
         let programs = self.inputs.programs.keys();
         let programs = BTreeSet::from_iter(programs.flat_map(|path| path.real_path()));
-        for place in &mentions {
-            if !is_part_of(root, place, &named)
-                && (root.join(place).real_path()).is_ok_and(|real| !programs.contains(&real))
+        for rel_path in &mentions {
+            if !is_part_of(root, rel_path, &named)
+                && (root.join(rel_path).real_path()).is_ok_and(|real| !programs.contains(&real))
             {
-                self.name(root, place, exclusions);
+                self.name(root, rel_path, exclusions);
             }
         }
         self.listed = std::mem::replace(&mut self.named, named);

@@ -26,7 +26,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_suites::{PeerInputs, ProgramRole};
 
-use crate::places::link_chain;
+use crate::relative_paths::link_chain;
 
 /// The files in the top directory of a build by CMake, GN or Meson, and Autoconf.
 const BUILD_FILES: [&str; 3] = ["CMakeCache.txt", "build.ninja", "config.status"];
@@ -37,15 +37,15 @@ const CARGO_DIRECTORIES: [&str; 4] = ["deps", "build", "incremental", ".fingerpr
 /// Returns the root-relative paths of the project's programs and of the symlinks to them, each with
 /// whether it is treated as an engine. A setup program is only treated as one if it is in a Python
 /// virtual environment.
-pub fn program_places(root: &Path, inputs: &PeerInputs) -> impl Iterator<Item = (PathBuf, bool)> {
+pub fn program_paths(root: &Path, inputs: &PeerInputs) -> impl Iterator<Item = (PathBuf, bool)> {
     let inside = inputs.programs.iter();
     let inside =
         inside.filter_map(move |(path, it)| Some((path.strip_prefix(root).ok()?, it.role)));
     inside.flat_map(move |(path, role)| {
-        link_chain(root, path).into_iter().map(move |place| {
+        link_chain(root, path).into_iter().map(move |rel_path| {
             let is_venv = |dir: &Path| root.join(dir).join("pyvenv.cfg").exists();
-            let is_engine = role > ProgramRole::Setup || place.ancestors().any(is_venv);
-            (place, is_engine)
+            let is_engine = role > ProgramRole::Setup || rel_path.ancestors().any(is_venv);
+            (rel_path, is_engine)
         })
     })
 }

@@ -15,8 +15,8 @@ use flotilla_os::git::GitFile;
 use flotilla_os::{PathExt, is_repository, repository_of};
 use ignore::{IncrementalIgnore, WalkBuilder};
 
-use crate::places::{is_never_sent, typed_children};
 use crate::project::{CheckoutQueries, GitFailure};
+use crate::relative_paths::{is_never_sent, typed_children};
 
 /// Whether git ignores or tracks a file. A directory has the highest status among its files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,8 +48,8 @@ struct WorkTree {
 
 impl WorkTree {
     /// Whether a pattern in an ignore file matches this root-relative path.
-    fn matches(&mut self, place: &Path, is_dir: bool) -> bool {
-        let below = place.trim_prefix(&self.top);
+    fn matches(&mut self, rel_path: &Path, is_dir: bool) -> bool {
+        let below = rel_path.trim_prefix(&self.top);
         let mut matchers = self.matchers.iter_mut();
         matchers.any(|matcher| matcher.matched(below, is_dir).is_ignore())
     }
@@ -84,25 +84,25 @@ impl<'a> GitStatuses<'a> {
         }
     }
 
-    /// Returns the status of the entry at `place`, which has the type `kind`.
-    pub fn of(&mut self, place: &Path, kind: FileType) -> GitStatus {
-        let dir = self.directory(place.parent().unwrap_or(place));
+    /// Returns the status of the entry at `rel_path`, which has the type `kind`.
+    pub fn of(&mut self, rel_path: &Path, kind: FileType) -> GitStatus {
+        let dir = self.directory(rel_path.parent().unwrap_or(rel_path));
         let tree = &mut self.trees[dir.tree];
-        if let Some(&status) = tree.files.get(place).or_else(|| tree.dirs.get(place)) {
+        if let Some(&status) = tree.files.get(rel_path).or_else(|| tree.dirs.get(rel_path)) {
             return status;
         }
         // Git lists neither empty directories nor special files, so check those against the ignore patterns.
-        let is_unlisted = dir.answer == GitAnswer::Listed && has_file(self.root, place, kind);
-        if is_unlisted || tree.matches(place, kind.is_dir()) {
+        let is_unlisted = dir.answer == GitAnswer::Listed && has_file(self.root, rel_path, kind);
+        if is_unlisted || tree.matches(rel_path, kind.is_dir()) {
             GitStatus::Ignored
         } else {
             GitStatus::Untracked
         }
     }
 
-    /// Returns the outermost ignored path among `place` and its ancestors.
-    pub fn ignored_around<'p>(&mut self, place: &'p Path) -> Option<&'p Path> {
-        let parts = Vec::from_iter(place.ancestors().filter(|part| !part.is_empty()));
+    /// Returns the outermost ignored path among `rel_path` and its ancestors.
+    pub fn ignored_around<'p>(&mut self, rel_path: &'p Path) -> Option<&'p Path> {
+        let parts = Vec::from_iter(rel_path.ancestors().filter(|part| !part.is_empty()));
         parts.into_iter().rev().find(|part| {
             let found = self.root.join(part).symlink_metadata();
             found.is_ok_and(|found| self.of(part, found.file_type()) == GitStatus::Ignored)
@@ -165,18 +165,18 @@ impl<'a> GitStatuses<'a> {
         };
         let (mut files, mut dirs) = (HashMap::with_capacity(listed.len()), HashMap::new());
         for file in listed {
-            let place = top.join(file.path);
+            let rel_path = top.join(file.path);
             let status = match file.is_tracked {
                 true => GitStatus::Tracked,
                 false => GitStatus::Untracked,
             };
-            for dir in place.ancestors().skip(1) {
+            for dir in rel_path.ancestors().skip(1) {
                 if dirs.get(dir) >= Some(&status) {
                     break;
                 }
                 dirs.insert(dir.to_owned(), status);
             }
-            files.insert(place, status);
+            files.insert(rel_path, status);
         }
         let matchers = WalkBuilder::new(path)
             .current_dir(path)
@@ -198,10 +198,10 @@ impl<'a> GitStatuses<'a> {
     }
 }
 
-/// Whether the entry at `place` is a file or a symlink, or contains one that could be sent.
-fn has_file(root: &Path, place: &Path, kind: FileType) -> bool {
+/// Whether the entry at `rel_path` is a file or a symlink, or contains one that could be sent.
+fn has_file(root: &Path, rel_path: &Path, kind: FileType) -> bool {
     kind.is_file()
         || kind.is_symlink()
-        || typed_children(root, place)
+        || typed_children(root, rel_path)
             .any(|(entry, kind)| !is_never_sent(&entry) && has_file(root, &entry, kind))
 }

@@ -8,16 +8,16 @@ use flotilla_store::exclusion::{ExclusionPattern, is_excluded};
 use flotilla_suites::{PeerInputs, is_node_checkout, is_v8_checkout};
 
 use crate::contents::{SendScope, ShipmentContents, main_programs};
-use crate::engine_directory::{intermediates, program_places};
+use crate::engine_directory::{intermediates, program_paths};
 use crate::git_status::{GitAnswer, GitStatus, GitStatuses};
-use crate::mentions::mentioned_places;
+use crate::mentions::mentioned_paths;
 use crate::notice::UserNotice;
 use crate::personal::{PersonalRule, is_hidden};
-use crate::places::{
-    children, has_hidden_name, is_never_sent, is_part_of, is_within, link_chain, parts_without,
-    real_place, top_level,
-};
 use crate::project::{CheckoutQueries, ProjectSettings};
+use crate::relative_paths::{
+    children, has_hidden_name, is_never_sent, is_part_of, is_within, link_chain, parts_without,
+    real_rel_path, top_level,
+};
 use crate::scripts::{is_script, looks_runnable};
 use crate::sent_files::{FileWalk, WalkedFiles};
 
@@ -32,7 +32,7 @@ pub struct ProjectFileLister<'a> {
     pub exclusions: &'a [ExclusionPattern],
 }
 
-/// What a listing has found, besides the files to send. Paths are places.
+/// What a listing has found, besides the files to send. Paths are relative to the root.
 #[derive(Default)]
 pub struct ListingReport {
     /// The paths that are not sent, but that tests might need.
@@ -57,9 +57,9 @@ struct ProjectParts {
 }
 
 impl ProjectParts {
-    fn add(&mut self, places: BTreeSet<PathBuf>, lowest: GitStatus) {
+    fn add(&mut self, rel_paths: BTreeSet<PathBuf>, lowest: GitStatus) {
         self.starts
-            .extend(places.into_iter().map(|place| (place, lowest)));
+            .extend(rel_paths.into_iter().map(|rel_path| (rel_path, lowest)));
     }
 }
 
@@ -102,11 +102,11 @@ impl ProjectFileLister<'_> {
             &contents.listed,
             &engine_files,
         ];
-        for place in named.into_iter().flatten() {
-            walk.add(place, GitStatus::Ignored, &BTreeSet::new());
+        for rel_path in named.into_iter().flatten() {
+            walk.add(rel_path, GitStatus::Ignored, &BTreeSet::new());
         }
-        for (place, lowest) in &parts.starts {
-            walk.add(place, *lowest, &parts.intermediates);
+        for (rel_path, lowest) in &parts.starts {
+            walk.add(rel_path, *lowest, &parts.intermediates);
         }
         let (mut found, failure) = (walk.found, walk.statuses.failure);
         self.exempt_tests_and_engines(contents, &mut found);
@@ -123,18 +123,20 @@ impl ProjectFileLister<'_> {
         let written = BTreeSet::from_iter(written.flat_map(|path| path.path_in(root)));
         report.withheld = self.settle_withheld(&mut found, &written);
         let unmissed = &(&contents.named - &found.withheld) | &written;
-        found.omitted.retain(|place| {
-            !found.sent.contains(place) && !parts_without(root, place, &unmissed).is_empty()
+        found.omitted.retain(|rel_path| {
+            !found.sent.contains(rel_path) && !parts_without(root, rel_path, &unmissed).is_empty()
         });
         report.omitted = &found.omitted | &report.withheld;
         report.sent_although_ignored = found.sent_although_ignored;
         for program in contents.inputs.programs.values_mut() {
             program.files.retain(|file| {
                 let chain = link_chain(root, file.trim_prefix(root));
-                !chain.iter().any(|place| found.withheld.contains(place))
+                !chain
+                    .iter()
+                    .any(|rel_path| found.withheld.contains(rel_path))
             });
         }
-        let starts = parts.starts.into_iter().map(|(place, _)| place);
+        let starts = parts.starts.into_iter().map(|(rel_path, _)| rel_path);
         contents.listed.extend(starts);
         contents.files = found.sent;
         report
@@ -147,20 +149,25 @@ impl ProjectFileLister<'_> {
         for (path, program) in &contents.inputs.programs {
             files.extend(program.essential_files(path).cloned());
         }
-        let names = BTreeSet::from_iter(found.withheld.iter().flat_map(|place| place.file_name()));
+        let names = BTreeSet::from_iter(
+            found
+                .withheld
+                .iter()
+                .flat_map(|rel_path| rel_path.file_name()),
+        );
         if !names.is_empty() {
             let may_be_withheld = |test: &Path| test.iter().any(|name| names.contains(name));
             for (build, suite) in &contents.suites {
                 files.extend(self.checkout.test_files(*build, suite, &may_be_withheld));
             }
         }
-        for place in files
+        for rel_path in files
             .iter()
             .flat_map(|file| link_chain(root, file.trim_prefix(root)))
         {
-            if is_within(&place, &found.withheld) {
-                found.withheld.remove(&place);
-                found.sent.insert(place);
+            if is_within(&rel_path, &found.withheld) {
+                found.withheld.remove(&rel_path);
+                found.sent.insert(rel_path);
             }
         }
     }
@@ -173,23 +180,23 @@ impl ProjectFileLister<'_> {
         written: &BTreeSet<PathBuf>,
     ) -> BTreeSet<PathBuf> {
         let root = &self.project.root;
-        let is_cut_off = |place: &&PathBuf| {
-            let parent = place.parent().unwrap_or(place);
+        let is_cut_off = |rel_path: &&PathBuf| {
+            let parent = rel_path.parent().unwrap_or(rel_path);
             !found.sent.contains(parent) && is_within(parent, &found.withheld)
         };
         let inside = BTreeSet::from_iter(found.sent.iter().filter(is_cut_off).cloned());
         found.sent.extend(
             inside
                 .iter()
-                .flat_map(|place| place.ancestors())
+                .flat_map(|rel_path| rel_path.ancestors())
                 .map(PathBuf::from),
         );
         let others = &inside | written;
         let outermost = (found.withheld.iter())
-            .filter(|place| !is_within(place.parent().unwrap_or(place), &found.withheld));
-        let parts = outermost.flat_map(|place| parts_without(root, place, &others));
+            .filter(|rel_path| !is_within(rel_path.parent().unwrap_or(rel_path), &found.withheld));
+        let parts = outermost.flat_map(|rel_path| parts_without(root, rel_path, &others));
         parts
-            .filter(|place| !is_excluded(&root.join(place), self.exclusions))
+            .filter(|rel_path| !is_excluded(&root.join(rel_path), self.exclusions))
             .collect()
     }
 
@@ -205,7 +212,9 @@ impl ProjectFileLister<'_> {
         let mut parts = ProjectParts::default();
         let entries = self.project_entries(contents, report);
         let mut dirs = program_dirs(root, contents, statuses, rule);
-        dirs.retain(|dir| is_within(dir, &entries) && real_place(root, dir).as_ref() == Some(dir));
+        dirs.retain(|dir| {
+            is_within(dir, &entries) && real_rel_path(root, dir).as_ref() == Some(dir)
+        });
         if has_native_engine(root, &contents.inputs) {
             parts.intermediates = self.find_intermediates(contents, &dirs, statuses);
         }
@@ -232,9 +241,9 @@ impl ProjectFileLister<'_> {
                 entries.remove(&dir);
             }
         }
-        for (place, is_engine) in program_places(root, &contents.inputs) {
+        for (rel_path, is_engine) in program_paths(root, &contents.inputs) {
             // Nothing but the engine is sent from a directory outside the project.
-            let Some(dir) = top_level(&place).filter(|dir| !root.join(dir).is_symlink()) else {
+            let Some(dir) = top_level(&rel_path).filter(|dir| !root.join(dir).is_symlink()) else {
                 continue;
             };
             if is_engine && is_hidden(root, &dir) && !contents.named.contains(&dir) {
@@ -258,11 +267,13 @@ impl ProjectFileLister<'_> {
         statuses: &mut GitStatuses<'_>,
     ) -> BTreeSet<PathBuf> {
         let root = &self.project.root;
-        let places = Vec::from_iter(program_places(root, &contents.inputs).map(|(place, _)| place));
-        let engines = Vec::from_iter(places.iter().map(|place| root.join(place)));
+        let rel_paths =
+            Vec::from_iter(program_paths(root, &contents.inputs).map(|(rel_path, _)| rel_path));
+        let engines = Vec::from_iter(rel_paths.iter().map(|rel_path| root.join(rel_path)));
         let mut omitted = BTreeSet::new();
         let mut links = Vec::new();
-        for dir in BTreeSet::from_iter(places.iter().filter_map(|place| top_level(place))) {
+        for dir in BTreeSet::from_iter(rel_paths.iter().filter_map(|rel_path| top_level(rel_path)))
+        {
             if dir != *"node_modules" && !root.join(&dir).is_symlink() {
                 let found = intermediates(&root.join(dir), &engines, &mut links);
                 omitted.extend(found.iter().map(|path| path.trim_prefix(root).into()));
@@ -274,7 +285,9 @@ impl ProjectFileLister<'_> {
             is_ignored || is_within(&target, &omitted)
         };
         for link in links.iter().map(|link| link.trim_prefix(root)) {
-            if is_within(link, program_dirs) && real_place(root, link).is_some_and(&mut is_shared) {
+            if is_within(link, program_dirs)
+                && real_rel_path(root, link).is_some_and(&mut is_shared)
+            {
                 contents.name(root, link, self.exclusions);
             }
         }
@@ -285,12 +298,12 @@ impl ProjectFileLister<'_> {
 /// Returns the entries of Node's checkout, and of its `deps`, that its tests may read.
 fn node_sources(root: &Path, inputs: &PeerInputs) -> BTreeSet<PathBuf> {
     let mut entries = BTreeSet::from_iter(entries_of(root, "").chain(entries_of(root, "deps")));
-    entries.retain(|place| {
+    entries.retain(|rel_path| {
         let outdirs = inputs.outdirs.iter().map(PathBuf::as_path);
         let mut unread = outdirs.chain(NODE_OMISSIONS.map(Path::new));
-        !has_hidden_name(place)
-            && !root.join(place).is_symlink()
-            && !unread.any(|dir| dir.starts_with(place))
+        !has_hidden_name(rel_path)
+            && !root.join(rel_path).is_symlink()
+            && !unread.any(|dir| dir.starts_with(rel_path))
     });
     entries
 }
@@ -307,25 +320,30 @@ fn program_dirs(
     rule: &mut PersonalRule,
 ) -> BTreeSet<PathBuf> {
     let inputs = &contents.inputs;
-    let mut programs = Vec::from_iter(program_places(root, inputs));
-    for script in mentioned_places(&inputs.leading_args, root) {
+    let mut programs = Vec::from_iter(program_paths(root, inputs));
+    for script in mentioned_paths(&inputs.leading_args, root) {
         if !is_part_of(root, &script, &contents.named) && looks_runnable(&root.join(&script)) {
-            for place in link_chain(root, &script) {
+            for rel_path in link_chain(root, &script) {
                 // A top-level directory such as `.ci` has secrets beside its scripts.
-                if statuses.ignored_around(&place).is_some()
-                    && !top_level(&place).is_some_and(|dir| has_hidden_name(&dir))
+                if statuses.ignored_around(&rel_path).is_some()
+                    && !top_level(&rel_path).is_some_and(|dir| has_hidden_name(&dir))
                 {
-                    rule.exempt(&place);
+                    rule.exempt(&rel_path);
                 }
-                programs.push((place, false));
+                programs.push((rel_path, false));
             }
         }
     }
     let mut dirs = BTreeSet::new();
-    for (place, is_engine) in programs {
-        let around = statuses.ignored_around(&place);
+    for (rel_path, is_engine) in programs {
+        let around = statuses.ignored_around(&rel_path);
         if is_engine || around.is_some() {
-            dirs.extend(around.into_iter().chain(place.parent()).map(PathBuf::from));
+            dirs.extend(
+                around
+                    .into_iter()
+                    .chain(rel_path.parent())
+                    .map(PathBuf::from),
+            );
         }
     }
     dirs.remove(Path::new(""));
@@ -339,15 +357,15 @@ fn has_native_engine(root: &Path, inputs: &PeerInputs) -> bool {
     main_programs(inputs).any(is_engine) && !main_programs(inputs).any(|path| is_script(path))
 }
 
-/// Returns the places of those entries of a directory that peers can get.
+/// Returns the relative paths of those entries of a directory that peers can get.
 fn entries_of(root: &Path, dir: &str) -> impl Iterator<Item = PathBuf> {
     let is_link = root.join(dir).is_symlink();
-    children(root, dir.as_ref()).filter(move |place| {
-        !is_link && !is_never_sent(place) && can_be_sent(root, &root.join(place))
+    children(root, dir.as_ref()).filter(move |rel_path| {
+        !is_link && !is_never_sent(rel_path) && can_be_sent(root, &root.join(rel_path))
     })
 }
 
 /// Whether an absolute path is a file, a directory, or a link to one in the project.
 fn can_be_sent(root: &Path, path: &Path) -> bool {
-    (path.is_file() || path.is_dir()) && (!path.is_symlink() || real_place(root, path).is_some())
+    (path.is_file() || path.is_dir()) && (!path.is_symlink() || real_rel_path(root, path).is_some())
 }

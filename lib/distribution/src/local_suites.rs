@@ -13,8 +13,8 @@ use crate::contents::{SendScope, ShipmentContents, main_programs};
 use crate::notice::toml_string;
 use crate::outside_files::{OutsideFileError, outside_files, shown};
 use crate::personal::PersonalKind;
-use crate::places::link_chain;
 use crate::project::ProjectSettings;
+use crate::relative_paths::link_chain;
 use crate::scripts::is_tied_to;
 
 /// Why a suite only runs on this machine.
@@ -168,10 +168,10 @@ pub fn check_sendable(
     // A peer might silently load its system's library in place of an excluded one.
     let files = programs.iter().chain(required.libraries.values());
     for file in files.map(PathBuf::as_path).chain(required.own_libraries()) {
-        let place = file.trim_prefix(root);
-        let mut chain = link_chain(root, place).into_iter();
+        let rel_path = file.trim_prefix(root);
+        let mut chain = link_chain(root, rel_path).into_iter();
         if chain.any(|step| is_excluded(&root.join(step), exclusions)) {
-            return Err(LocalSuiteReason::Excluded(place.into()));
+            return Err(LocalSuiteReason::Excluded(rel_path.into()));
         }
     }
     outside_files(project, contents, &[])?;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::case::normalize;
 
-use crate::places::{children, is_within};
+use crate::relative_paths::{children, is_within};
 
 /// The characters that can delimit a path within an option, a search path or a shell command.
 pub const SEPARATORS: [char; 15] = [
@@ -13,21 +13,21 @@ pub const SEPARATORS: [char; 15] = [
 ];
 
 /// Returns the root-relative paths that seem to occur in `texts`. Only each path's first component is known to exist.
-pub fn mentioned_places(texts: &BTreeSet<String>, root: &Path) -> BTreeSet<PathBuf> {
+pub fn mentioned_paths(texts: &BTreeSet<String>, root: &Path) -> BTreeSet<PathBuf> {
     let entries = BTreeSet::from_iter(children(root, Path::new("")));
     let root_prefix = format!("{}/", root.display());
-    let mut places = BTreeSet::new();
+    let mut rel_paths = BTreeSet::new();
     for text in texts {
         let text = text.replace(&root_prefix, "{root}/");
         let words = text.split(SEPARATORS).chain([text.as_str()]);
-        places.extend(words.filter_map(place_in));
+        rel_paths.extend(words.filter_map(rel_path_in));
     }
-    places.retain(|place| is_within(place, &entries));
-    places
+    rel_paths.retain(|rel_path| is_within(rel_path, &entries));
+    rel_paths
 }
 
 /// Interprets a word as a path relative to the root.
-fn place_in(word: &str) -> Option<PathBuf> {
+fn rel_path_in(word: &str) -> Option<PathBuf> {
     let mut path = match word.strip_prefix('-') {
         // Strip a one-letter option, as in `-Iinclude`.
         Some(option) => option.strip_prefix(char::is_alphabetic)?,
@@ -55,7 +55,7 @@ mod tests {
         let root = dir.path();
         std::fs::create_dir_all(root.join("tmp/a")).unwrap();
         let absolute = format!("--lib={}/tmp/a", root.display());
-        for (text, place) in [
+        for (text, rel_path) in [
             (&*absolute, Some("tmp/a")),
             ("cat <./tmp/a | wc", Some("tmp/a")),
             ("-I{root}/tmp/a", Some("tmp/a")),
@@ -68,10 +68,10 @@ mod tests {
             ("--tmp", None),
             ("{root}/ .", None),
         ] {
-            let found = mentioned_places(&[text.into()].into(), root);
+            let found = mentioned_paths(&[text.into()].into(), root);
             assert_eq!(
                 found,
-                place.map(PathBuf::from).into_iter().collect(),
+                rel_path.map(PathBuf::from).into_iter().collect(),
                 "{text}"
             );
         }

@@ -10,7 +10,7 @@ use crate::mentions::SEPARATORS;
 use crate::notice::toml_string;
 use crate::outside_files::shown;
 use crate::personal::{PersonalKind, PersonalRule};
-use crate::places::{has_any_of, has_hidden_name, is_within, typed_children};
+use crate::relative_paths::{has_any_of, has_hidden_name, is_within, typed_children};
 
 /// The maximum number of omitted paths that a hint lists. An in-tree build can have hundreds of ignored files.
 const MAX_NAMED: usize = 8;
@@ -28,9 +28,9 @@ enum OmittedKind {
 }
 
 impl OmittedKind {
-    fn of(root: &Path, place: &Path) -> Self {
-        let is_of_tool = has_hidden_name(place) || place.ends_with("CMakeFiles");
-        match (root.join(place).is_dir(), is_of_tool) {
+    fn of(root: &Path, rel_path: &Path) -> Self {
+        let is_of_tool = has_hidden_name(rel_path) || rel_path.ends_with("CMakeFiles");
+        match (root.join(rel_path).is_dir(), is_of_tool) {
             (true, false) => Self::Directory,
             (true, true) => Self::ToolDirectory,
             (false, false) => Self::File,
@@ -45,7 +45,7 @@ pub struct OmittedPaths {
     pub(crate) root: PathBuf,
     pub(crate) rule: PersonalRule,
     /// The omitted paths, relative to the root. Some files below an omitted directory may still be sent.
-    pub(crate) places: BTreeSet<PathBuf>,
+    pub(crate) rel_paths: BTreeSet<PathBuf>,
     /// For each platform, the root-relative paths that are sent.
     pub(crate) sent: Vec<Arc<HashSet<PathBuf>>>,
     /// The patterns of the user's exclusions.
@@ -58,27 +58,27 @@ impl OmittedPaths {
     pub fn hint(&self, output: &str) -> Option<String> {
         let in_output = self.files_in(output);
         let mut ranked = BTreeSet::new();
-        for place in self.places.union(&in_output) {
-            let kind = match in_output.contains(place) {
+        for rel_path in self.rel_paths.union(&in_output) {
+            let kind = match in_output.contains(rel_path) {
                 true => OmittedKind::FileInOutput,
-                false => OmittedKind::of(&self.root, place),
+                false => OmittedKind::of(&self.root, rel_path),
             };
-            ranked.insert((kind, place));
+            ranked.insert((kind, rel_path));
         }
         let mut names = Vec::new();
         let mut offered = Vec::new();
-        for &(kind, place) in ranked.iter().take(MAX_NAMED) {
-            names.push(shown(place));
+        for &(kind, rel_path) in ranked.iter().take(MAX_NAMED) {
+            names.push(shown(rel_path));
             // Users paste the suggested `inputs` line, so only suggest directories and the files that a failure
             // mentions, and nothing hidden or private. Other files are more likely to be secret keys.
             // If a failure mentions files, unrelated directories would only distract from them.
             if kind <= OmittedKind::Directory
-                && (in_output.is_empty() || has_any_of(place, &in_output))
-                && self.rule.personal_part(place).is_none()
-                && !self.has_private_entry(place)
+                && (in_output.is_empty() || has_any_of(rel_path, &in_output))
+                && self.rule.personal_part(rel_path).is_none()
+                && !self.has_private_entry(rel_path)
             {
-                offered.retain(|file: &&PathBuf| !file.starts_with(place));
-                offered.push(place);
+                offered.retain(|file: &&PathBuf| !file.starts_with(rel_path));
+                offered.push(rel_path);
             }
         }
         if ranked.len() > MAX_NAMED {
@@ -109,7 +109,7 @@ impl OmittedPaths {
             .then(|| format!("these paths were not sent to other machines: {names}{help}"))
     }
 
-    /// Returns the unsent files whose path appears in `output`. A file that is itself in `places`, rather than below
+    /// Returns the unsent files whose path appears in `output`. A file that is itself in `rel_paths`, rather than below
     /// an omitted directory, also matches by its file name alone.
     fn files_in(&self, output: &str) -> BTreeSet<PathBuf> {
         let output = output.replace(&format!("{}/", self.root.display()), "");
@@ -119,13 +119,18 @@ impl OmittedPaths {
         let mut files =
             BTreeSet::from_iter(words.map(|word| normalize(word.trim_end_matches('.').as_ref())));
         let names = BTreeSet::from_iter(files.iter().flat_map(|word| word.file_name()));
-        let is_named =
-            |place: &&PathBuf| place.file_name().is_some_and(|name| names.contains(name));
-        files.extend(Vec::from_iter(self.places.iter().filter(is_named).cloned()));
-        files.retain(|place| {
-            is_within(place, &self.places)
-                && !self.sent.iter().any(|sent| sent.contains(place))
-                && self.root.join(place).is_file()
+        let is_named = |rel_path: &&PathBuf| {
+            rel_path
+                .file_name()
+                .is_some_and(|name| names.contains(name))
+        };
+        files.extend(Vec::from_iter(
+            self.rel_paths.iter().filter(is_named).cloned(),
+        ));
+        files.retain(|rel_path| {
+            is_within(rel_path, &self.rel_paths)
+                && !self.sent.iter().any(|sent| sent.contains(rel_path))
+                && self.root.join(rel_path).is_file()
         });
         files
     }

@@ -104,14 +104,14 @@ impl<'a> Rule<'a> {
         }
     }
 
-    /// Returns the allowed paths outside the tree that contain these places.
+    /// Returns the allowed paths outside the tree that contain these relative paths.
     fn linked_directories(
         &self,
-        places: &BTreeSet<PathBuf>,
+        rel_paths: &BTreeSet<PathBuf>,
     ) -> Result<BTreeSet<PathBuf>, OutsideFileError> {
         let mut dirs = BTreeSet::new();
-        for place in places {
-            let path = self.project.root.join(place);
+        for rel_path in rel_paths {
+            let path = self.project.root.join(rel_path);
             let Ok(real) = path.real_path() else {
                 continue;
             };

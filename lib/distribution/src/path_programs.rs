@@ -10,8 +10,8 @@ use flotilla_suites::PeerProgram;
 
 use crate::contents::ShipmentContents;
 use crate::outside_files::is_system_path;
-use crate::places::link_chain;
 use crate::project::ProjectSettings;
+use crate::relative_paths::link_chain;
 use crate::scripts::{is_native_on, is_tied_to};
 
 /// Sends what these programs need, as far as that is harmless. It is unknown whether
@@ -28,10 +28,10 @@ pub struct PathPrograms<'a> {
 }
 
 impl PathPrograms<'_> {
-    /// Adds what the program at this place needs, and returns whether it may work on peers.
-    pub fn add(&mut self, place: &Path) -> Portability {
-        let program = self.project.root.join(place);
-        let chain = link_chain(&self.project.root, place);
+    /// Adds what the program at this relative path needs, and returns whether it may work on peers.
+    pub fn add(&mut self, rel_path: &Path) -> Portability {
+        let program = self.project.root.join(rel_path);
+        let chain = link_chain(&self.project.root, rel_path);
         // Peers notice by themselves that a program is missing.
         if !chain.iter().all(|link| self.is_sent(link)) {
             return Portability::Portable;
@@ -67,11 +67,11 @@ impl PathPrograms<'_> {
         };
         // In the common directory, a library could replace that of a program which we don't know of.
         let are_sent_in_place = own.libraries.values().all(|path| {
-            let place = path
+            let rel_path = path
                 .real_path()
                 .ok()
                 .and_then(|real| real.path_in(&self.project.root));
-            place.is_some_and(|place| self.is_sent(&place))
+            rel_path.is_some_and(|rel_path| self.is_sent(&rel_path))
         });
         if are_sent_in_place && !own.needs_library_path {
             own.libraries.clear();
@@ -83,13 +83,13 @@ impl PathPrograms<'_> {
         may_send && self.required.try_add_libraries(own)
     }
 
-    fn is_sent(&self, place: &Path) -> bool {
-        self.contents.files.contains(place)
-            && !is_excluded(&self.project.root.join(place), self.exclusions)
+    fn is_sent(&self, rel_path: &Path) -> bool {
+        self.contents.files.contains(rel_path)
+            && !is_excluded(&self.project.root.join(rel_path), self.exclusions)
     }
 
-    fn is_engine_file(&self, place: &Path) -> bool {
+    fn is_engine_file(&self, rel_path: &Path) -> bool {
         let mut files = self.contents.engine_files(&self.project.root);
-        files.any(|file| file == place)
+        files.any(|file| file == rel_path)
     }
 }

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use flotilla_suites::PeerInputs;
 
-use crate::engine_directory::program_places;
-use crate::places::{children, has_hidden_name, link_chain, real_place};
+use crate::engine_directory::program_paths;
 use crate::project::ProjectSettings;
+use crate::relative_paths::{children, has_hidden_name, link_chain, real_rel_path};
 
 /// The permission bits that let the group and other users read an entry.
 const READABLE_BY_OTHERS: u32 = 0o044;
@@ -51,36 +51,36 @@ impl PersonalRule {
         for dir in &inputs.suite_dirs {
             rule.exempt(dir);
         }
-        for (place, _) in program_places(root, inputs).filter(|(_, is_engine)| *is_engine) {
-            rule.exempt(&place);
+        for (rel_path, _) in program_paths(root, inputs).filter(|(_, is_engine)| *is_engine) {
+            rule.exempt(&rel_path);
         }
         rule
     }
 
     /// Exempts an entry, and the directories and symlinks that lead to it.
-    pub fn exempt(&mut self, place: &Path) {
-        for step in link_chain(&self.root, place) {
+    pub fn exempt(&mut self, rel_path: &Path) {
+        for step in link_chain(&self.root, rel_path) {
             self.exempt.extend(step.ancestors().map(PathBuf::from));
         }
     }
 
     /// Returns why an entry is itself personal, whatever the directories around it are.
-    pub fn kind_of(&self, place: &Path) -> Option<PersonalKind> {
-        let path = self.root.join(place);
+    pub fn kind_of(&self, rel_path: &Path) -> Option<PersonalKind> {
+        let path = self.root.join(rel_path);
         // A symlink's target in the project is sent or withheld separately.
-        let is_inner_link = || path.is_symlink() && real_place(&self.root, place).is_some();
-        if self.exempt.contains(place) {
+        let is_inner_link = || path.is_symlink() && real_rel_path(&self.root, rel_path).is_some();
+        if self.exempt.contains(rel_path) {
             None
         } else if self.is_mode_deliberate && is_owners_alone(&path) && !is_inner_link() {
             Some(PersonalKind::Private)
         } else {
-            is_hidden(&self.root, place).then_some(PersonalKind::Hidden)
+            is_hidden(&self.root, rel_path).then_some(PersonalKind::Hidden)
         }
     }
 
-    /// Returns the outermost personal entry among `place` and the directories around it.
-    pub fn personal_part(&self, place: &Path) -> Option<(PathBuf, PersonalKind)> {
-        let parts = place.ancestors();
+    /// Returns the outermost personal entry among `rel_path` and the directories around it.
+    pub fn personal_part(&self, rel_path: &Path) -> Option<(PathBuf, PersonalKind)> {
+        let parts = rel_path.ancestors();
         let personal = parts.filter_map(|part| Some((part.into(), self.kind_of(part)?)));
         personal.last()
     }
@@ -88,10 +88,10 @@ impl PersonalRule {
 
 /// Whether an entry is hidden by its name. The directories in which libtool and package managers
 /// keep programs and libraries are not.
-pub fn is_hidden(root: &Path, place: &Path) -> bool {
+pub fn is_hidden(root: &Path, rel_path: &Path) -> bool {
     let is_of_tool =
-        || place.ends_with(".libs") || place.with_file_name("").ends_with("node_modules");
-    has_hidden_name(place) && !(is_of_tool() && root.join(place).is_dir())
+        || rel_path.ends_with(".libs") || rel_path.with_file_name("").ends_with("node_modules");
+    has_hidden_name(rel_path) && !(is_of_tool() && root.join(rel_path).is_dir())
 }
 
 /// Whether the mode of an absolute path lets only its owner read it.

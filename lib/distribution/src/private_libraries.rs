@@ -73,7 +73,7 @@ pub struct PrivateLibraries {
 /// The programs in one directory that load the same libraries. A build may have hundreds, and
 /// comparing libraries means reading them.
 struct Group {
-    /// The places of the programs.
+    /// The relative paths of the programs.
     programs: Vec<PathBuf>,
     needs: EngineRequirements,
 }
@@ -88,22 +88,27 @@ impl ProgramNeedsRule for PrivateLibraries {
             searched.extend(private.clone());
             for Group { programs, needs } in groups {
                 let works = self.works_with(&needs, &searched);
-                for place in programs {
-                    if self.of_suites.contains(&self.root.join(&place)) {
+                for rel_path in programs {
+                    if self.of_suites.contains(&self.root.join(&rel_path)) {
                         continue;
                     }
                     if !works {
-                        let script = stub_script(&place);
-                        changes.stubs.insert(place, script);
+                        let script = stub_script(&rel_path);
+                        changes.stubs.insert(rel_path, script);
                     } else if machine.load_error(&needs).is_none() {
                         // If it doesn't load here either, tests only read it, or provide its libraries.
-                        changes.helpers.push(place.to_string_lossy().into_owned());
+                        changes
+                            .helpers
+                            .push(rel_path.to_string_lossy().into_owned());
                     }
                 }
             }
             for (name, source) in private {
-                let place = dir.join(PRIVATE_LIBRARIES).join(name);
-                changes.libraries.push(MappedPath { source, place });
+                let rel_path = dir.join(PRIVATE_LIBRARIES).join(name);
+                changes.libraries.push(MappedPath {
+                    source,
+                    place: rel_path,
+                });
             }
         }
         changes
@@ -143,22 +148,22 @@ impl PrivateLibraries {
         is_included(file, &self.root, &self.exclusions)
     }
 
-    /// Returns the project's native programs, by the places of their directories.
+    /// Returns the project's native programs, by the relative paths of their directories.
     fn programs<'a>(&self, executables: &[&'a Path]) -> BTreeMap<&'a Path, Vec<Group>> {
         let mut dirs: BTreeMap<&Path, Vec<Group>> = BTreeMap::new();
-        for place in executables {
+        for rel_path in executables {
             // On some mounts every file is executable, and reading each test again would double
             // the scan.
-            let path = self.root.join(place);
-            if place.extension() == Some("js".as_ref()) || !is_native_on(&path, self.arch) {
+            let path = self.root.join(rel_path);
+            if rel_path.extension() == Some("js".as_ref()) || !is_native_on(&path, self.arch) {
                 continue;
             }
             // Libraries are executable too, but have no loader.
-            if let Some(dir) = place.parent()
+            if let Some(dir) = rel_path.parent()
                 && let Ok(needs) = self.resolver.requirements(&[path])
                 && !needs.loaders.is_empty()
             {
-                add_to_group(dirs.entry(dir).or_default(), place, needs);
+                add_to_group(dirs.entry(dir).or_default(), rel_path, needs);
             }
         }
         dirs
@@ -167,12 +172,12 @@ impl PrivateLibraries {
 
 /// Returns the script that takes a program's place. Omitting the program would not do, because a
 /// negative test would accept its absence.
-fn stub_script(place: &Path) -> Vec<u8> {
+fn stub_script(rel_path: &Path) -> Vec<u8> {
     let what = format!(
         "{}, which would not load the same libraries on other machines",
-        place.display()
+        rel_path.display()
     );
-    let to_root = "../".repeat(place.iter().count() - 1);
+    let to_root = "../".repeat(rel_path.iter().count() - 1);
     // The reporter is first in PATH, unless the test has replaced that variable.
     let start = format!(
         r#"#!/bin/sh

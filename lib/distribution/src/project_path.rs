@@ -7,8 +7,8 @@ use flotilla_messages::packet::{PathAdditions, Portability};
 use flotilla_os::PathExt;
 use flotilla_os::files::has_execute_bit;
 
-use crate::places::follow_links;
 use crate::project::ProjectSettings;
+use crate::relative_paths::follow_links;
 
 /// Returns the entries of the user's `PATH` that are inside the project, with the programs that are
 /// found in them. The entries need not exist, since a setup may create them.
@@ -26,7 +26,7 @@ pub fn project_path(project: &ProjectSettings) -> PathAdditions {
         } else if let Some(inside) = dir.path_in(root) {
             let resolved = follow_links(root, &inside, &mut Vec::new());
             // The root itself needs a name, because peers reject an empty entry.
-            let place = match &*resolved.to_string_lossy() {
+            let rel_path = match &*resolved.to_string_lossy() {
                 "" => ".".to_owned(),
                 name => name.into(),
             };
@@ -37,11 +37,13 @@ pub fn project_path(project: &ProjectSettings) -> PathAdditions {
                         .iter()
                         .any(|earlier| has_execute_bit(&earlier.join(&name)))
                 {
-                    path.programs
-                        .insert(format!("{place}/{}", name.display()), Portability::Portable);
+                    path.programs.insert(
+                        format!("{rel_path}/{}", name.display()),
+                        Portability::Portable,
+                    );
                 }
             }
-            dirs.push(place);
+            dirs.push(rel_path);
         }
         searched.push(dir);
     }

@@ -11,7 +11,7 @@ use flotilla_store::exclusion::{ExclusionPattern, is_excluded};
 
 use crate::git_status::{GitAnswer, GitStatus, GitStatuses};
 use crate::personal::{PersonalKind, PersonalRule};
-use crate::places::{is_never_sent, is_within, top_level, typed_children};
+use crate::relative_paths::{is_never_sent, is_within, top_level, typed_children};
 
 /// The outcome of a [`FileWalk`]. Paths are relative to the root.
 #[derive(Default)]
@@ -52,42 +52,42 @@ impl FileWalk<'_> {
         let Ok(found) = found else { return };
         let in_personal = start.ancestors().skip(1).any(|dir| self.is_personal(dir));
         let mut pending = vec![(start.to_owned(), found.file_type(), in_personal)];
-        while let Some((place, kind, in_personal)) = pending.pop() {
-            let status = self.statuses.of(&place, kind);
-            if status < lowest || skipped.contains(&place) {
-                self.found.omitted.insert(place);
+        while let Some((rel_path, kind, in_personal)) = pending.pop() {
+            let status = self.statuses.of(&rel_path, kind);
+            if status < lowest || skipped.contains(&rel_path) {
+                self.found.omitted.insert(rel_path);
                 continue;
             }
-            let path = self.root.join(&place);
+            let path = self.root.join(&rel_path);
             let is_tracked = status == GitStatus::Tracked;
             // A tracked directory may have untracked files, but a tracked file needs no check.
             let is_personal =
-                (kind.is_dir() || !is_tracked) && (in_personal || self.is_personal(&place));
+                (kind.is_dir() || !is_tracked) && (in_personal || self.is_personal(&rel_path));
             let is_withheld = is_personal && !is_tracked && !self.is_input(&path);
             // The scan applies the exclusions to every entry. Checking directories here only saves
             // time. A withheld directory is searched for nested repositories, except at the top,
             // where directories such as `.cache` are huge, and not the project's.
             if kind.is_dir()
                 && !is_excluded(&path, self.exclusions)
-                && !(is_withheld && top_level(&place).is_some_and(|top| self.is_personal(&top)))
+                && !(is_withheld && top_level(&rel_path).is_some_and(|top| self.is_personal(&top)))
             {
-                for (entry, kind) in typed_children(self.root, &place) {
+                for (entry, kind) in typed_children(self.root, &rel_path) {
                     if !is_never_sent(&entry) && !self.found.sent.contains(&entry) {
                         pending.push((entry, kind, is_personal));
                     }
                 }
             }
             if is_withheld {
-                self.found.withheld.insert(place);
+                self.found.withheld.insert(rel_path);
                 continue;
             }
             if status == GitStatus::Ignored
-                && !is_within(&place, &self.found.sent_although_ignored)
-                && (!kind.is_dir() || self.statuses.is_wholly_ignored(&place))
+                && !is_within(&rel_path, &self.found.sent_although_ignored)
+                && (!kind.is_dir() || self.statuses.is_wholly_ignored(&rel_path))
             {
-                self.found.sent_although_ignored.insert(place.clone());
+                self.found.sent_although_ignored.insert(rel_path.clone());
             }
-            self.found.sent.insert(place);
+            self.found.sent.insert(rel_path);
         }
     }
 
@@ -99,15 +99,15 @@ impl FileWalk<'_> {
     }
 
     /// Whether an entry is itself hidden or private.
-    fn is_personal(&mut self, place: &Path) -> bool {
-        let kind = self.rule.kind_of(place);
-        let parent = place.parent().unwrap_or(place);
+    fn is_personal(&mut self, rel_path: &Path) -> bool {
+        let kind = self.rule.kind_of(rel_path);
+        let parent = rel_path.parent().unwrap_or(rel_path);
         // Without a repository, a hidden entry below the top presumably came with an unpacked
         // archive, unless it is ignored.
         let is_from_archive = kind == Some(PersonalKind::Hidden)
             && !parent.is_empty()
             && self.statuses.directory(parent).answer == GitAnswer::NoRepository
-            && self.statuses.ignored_around(place).is_none();
+            && self.statuses.ignored_around(rel_path).is_none();
         kind.is_some() && !is_from_archive
     }
 }

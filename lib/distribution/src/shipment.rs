@@ -28,11 +28,11 @@ use crate::omitted_paths::OmittedPaths;
 use crate::outside_files::{outside_files, outside_notice};
 use crate::path_programs::PathPrograms;
 use crate::personal::PersonalRule;
-use crate::places::follow_links;
 use crate::platforms::PlatformContents;
 use crate::private_libraries::PrivateLibraries;
 use crate::project::{CheckoutQueries, ProjectSettings};
 use crate::project_path::project_path;
+use crate::relative_paths::follow_links;
 
 /// What peers get of a run, and what they don't.
 pub struct RunShipments {
@@ -40,7 +40,7 @@ pub struct RunShipments {
     pub shipments: Vec<Shipment>,
     /// The paths that are not sent.
     pub omitted: OmittedPaths,
-    /// The places of the sent files that git ignores. A wholly ignored directory stands for its
+    /// The relative paths of the sent files that git ignores. A wholly ignored directory stands for its
     /// files.
     pub sent_although_ignored: BTreeSet<PathBuf>,
     /// The untracked files and directories that would be sent if they weren't hidden or private.
@@ -84,7 +84,7 @@ impl DistributionPlan {
             omitted: OmittedPaths {
                 root: project.root.clone(),
                 rule: PersonalRule::new(project, &PeerInputs::default()),
-                places: BTreeSet::new(),
+                rel_paths: BTreeSet::new(),
                 sent: Vec::new(),
                 excluded: Vec::from_iter(
                     project
@@ -109,7 +109,7 @@ impl DistributionPlan {
         } in self.platforms.clone()
         {
             let report = lister.list(&mut contents);
-            all.omitted.places.extend(report.omitted);
+            all.omitted.rel_paths.extend(report.omitted);
             all.sent_although_ignored
                 .extend(report.sent_although_ignored);
             all.withheld.extend(report.withheld);
@@ -187,8 +187,11 @@ fn engine(
         }));
     }
     for (name, source) in required.libraries {
-        let place = Path::new(COMMON_LIBRARIES).join(name);
-        libraries.common.push(MappedPath { source, place });
+        let rel_path = Path::new(COMMON_LIBRARIES).join(name);
+        libraries.common.push(MappedPath {
+            source,
+            place: rel_path,
+        });
     }
     let native = NativeEngine {
         arch: arch.into(),
@@ -242,25 +245,33 @@ fn selection(
         extent == SendScope::Whole || programs.any(|program| !program.companions.is_empty());
     let mut placed = libraries.common;
     for (path, program) in &inputs.programs {
-        let mut place_of = |file: &Path| match inputs.place_of(file, root) {
-            place if keeps_links && !program.is_external => follow_links(root, &place, &mut chosen),
-            place => place,
+        let mut rel_path_of = |file: &Path| match inputs.place_of(file, root) {
+            rel_path if keeps_links && !program.is_external => {
+                follow_links(root, &rel_path, &mut chosen)
+            }
+            rel_path => rel_path,
         };
         for source in program.files.iter().cloned() {
-            let place = place_of(&source);
-            placed.push(MappedPath { source, place });
+            let rel_path = rel_path_of(&source);
+            placed.push(MappedPath {
+                source,
+                place: rel_path,
+            });
         }
         for source in program.companions.iter().cloned() {
-            let place = place_of(path).with_file_name(source.file_name().unwrap_or_default());
-            placed.push(MappedPath { source, place });
+            let rel_path = rel_path_of(path).with_file_name(source.file_name().unwrap_or_default());
+            placed.push(MappedPath {
+                source,
+                place: rel_path,
+            });
         }
     }
     // Programs in one directory share their libraries, which may be large, so remove the duplicates.
     placed.sort();
     placed.dedup();
     // Admit the ancestors of each chosen path, since the scan may pass through a directory that is otherwise omitted.
-    for place in &chosen {
-        files.extend(place.ancestors().skip(1).map(PathBuf::from));
+    for rel_path in &chosen {
+        files.extend(rel_path.ancestors().skip(1).map(PathBuf::from));
     }
     Ok(InputSelection {
         admitted: Some(Arc::new(files)),

@@ -12,7 +12,7 @@ use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
 use super::*;
-use crate::places::link_chain;
+use crate::relative_paths::link_chain;
 
 /// There are few names, so that paths often meet.
 const NAMES: [&str; 5] = ["a", "b", ".h", "out", "test"];
@@ -48,25 +48,25 @@ struct Recipe {
 enum LinkTarget {
     Relative(Index),
     Absolute(Index),
-    /// A place that may not exist, or may be the link itself.
+    /// A relative path that may not exist, or may be the link itself.
     Anywhere(PathBuf),
     Outside(&'static str),
 }
 
-fn place(depth: std::ops::Range<usize>) -> impl Strategy<Value = PathBuf> {
+fn rel_path(depth: std::ops::Range<usize>) -> impl Strategy<Value = PathBuf> {
     vec(select(&NAMES[..]), depth).prop_map(PathBuf::from_iter)
 }
 
 prop_compose! {
     fn recipe()(
-        files in vec((place(1..4), any::<bool>()), 4..16),
-        links in vec((place(1..3), prop_oneof![
+        files in vec((rel_path(1..4), any::<bool>()), 4..16),
+        links in vec((rel_path(1..3), prop_oneof![
             3 => any::<Index>().prop_map(LinkTarget::Relative),
             1 => any::<Index>().prop_map(LinkTarget::Absolute),
-            1 => place(1..3).prop_map(LinkTarget::Anywhere),
+            1 => rel_path(1..3).prop_map(LinkTarget::Anywhere),
             2 => select(&[ALLOWED, ALLOWED, SECRET][..]).prop_map(LinkTarget::Outside),
         ]), 0..5),
-        engine_dir in prop::option::of(place(0..3)),
+        engine_dir in prop::option::of(rel_path(0..3)),
         build_dir in prop::option::of(select(&NAMES[..])),
         ignored in vec(any::<Index>(), 0..3),
         excluded in vec(any::<(Index, bool)>(), 0..3),
@@ -126,7 +126,7 @@ fn create_file(path: &Path) -> bool {
     make_room(path) && fs::write(path, path.to_str().unwrap()).is_ok()
 }
 
-/// A project on disk, with all that the reference needs to know. Paths are places.
+/// A project on disk, with all that the reference needs to know. Paths are relative to the root.
 struct Sample {
     project: ProjectSettings,
     checkout: FakeCheckout,
@@ -146,36 +146,36 @@ impl Sample {
         }
         create_file(&root.join("runner.toml"));
         let mut tracked = Vec::new();
-        for (place, is_tracked) in &recipe.files {
-            if create_file(&root.join(place)) && *is_tracked {
-                tracked.push(place.clone());
+        for (rel_path, is_tracked) in &recipe.files {
+            if create_file(&root.join(rel_path)) && *is_tracked {
+                tracked.push(rel_path.clone());
             }
         }
         if let Some(name) = recipe.build_dir {
             create_file(&root.join(name).join("CMakeCache.txt"));
         }
         let engine = recipe.engine_dir.as_ref().map(|dir| dir.join("js"));
-        let engine = engine.filter(|place| make_room(&root.join(place)));
-        if let Some(place) = &engine {
-            fs::copy("/bin/sh", root.join(place)).unwrap();
+        let engine = engine.filter(|rel_path| make_room(&root.join(rel_path)));
+        if let Some(rel_path) = &engine {
+            fs::copy("/bin/sh", root.join(rel_path)).unwrap();
         }
-        for (place, target) in &recipe.links {
+        for (rel_path, target) in &recipe.links {
             let existing = paths_in(&root, true, 3);
-            let to_root = PathBuf::from_iter(place.iter().skip(1).map(|_| ".."));
+            let to_root = PathBuf::from_iter(rel_path.iter().skip(1).map(|_| ".."));
             let target = match target {
                 LinkTarget::Relative(index) => to_root.join(index.get(&existing)),
                 LinkTarget::Absolute(index) => root.join(index.get(&existing)),
-                LinkTarget::Anywhere(place) => to_root.join(place),
+                LinkTarget::Anywhere(rel_path) => to_root.join(rel_path),
                 LinkTarget::Outside(name) => dir.join(name),
             };
-            if target != Path::new("") && make_room(&root.join(place)) {
-                symlink(target, root.join(place)).unwrap();
+            if target != Path::new("") && make_room(&root.join(rel_path)) {
+                symlink(target, root.join(rel_path)).unwrap();
             }
         }
 
         let entries = paths_in(&root, false, 9).split_off(1);
         let ignored = Vec::from_iter(recipe.ignored.iter().map(|at| at.get(&entries).clone()));
-        tracked.retain(|file| !ignored.iter().any(|place| file.starts_with(place)));
+        tracked.retain(|file| !ignored.iter().any(|rel_path| file.starts_with(rel_path)));
         let paths = paths_in(&root, true, 3);
         let mut excluded = Vec::new();
         let mut patterns = Vec::new();
@@ -212,9 +212,11 @@ impl Sample {
                 .map(|it| it.display().to_string())
                 .collect(),
             allows_distribution: true,
-            ..engine.as_ref().map_or_else(PeerInputs::default, |place| {
-                needs(&root, place.to_str().unwrap())
-            })
+            ..engine
+                .as_ref()
+                .map_or_else(PeerInputs::default, |rel_path| {
+                    needs(&root, rel_path.to_str().unwrap())
+                })
         };
         Self {
             suites: recipe.suites.iter().map(suite).collect(),
@@ -245,10 +247,10 @@ impl Sample {
     fn excludes(&self, path: &Path) -> bool {
         let root = &self.project.root;
         self.excluded.iter().any(|(excluded, is_name)| {
-            let place = path.strip_prefix(root).unwrap_or(Path::new(""));
+            let rel_path = path.strip_prefix(root).unwrap_or(Path::new(""));
             path.starts_with(root.join(excluded))
                 || path.starts_with(root.join(excluded).with_real_parent())
-                || *is_name && place.iter().any(|name| name == excluded)
+                || *is_name && rel_path.iter().any(|name| name == excluded)
         })
     }
 
@@ -269,7 +271,7 @@ impl Sample {
         let own = suite
             .named
             .iter()
-            .map(|place| self.project.root.join(place));
+            .map(|rel_path| self.project.root.join(rel_path));
         own.chain(self.project.included.clone()).collect()
     }
 
@@ -277,11 +279,11 @@ impl Sample {
         path.real_path().is_ok_and(|real| real == self.project.root)
     }
 
-    fn ignores(&self, place: &Path) -> bool {
+    fn ignores(&self, rel_path: &Path) -> bool {
         self.checkout
             .ignored
             .iter()
-            .any(|ignored| place.starts_with(ignored))
+            .any(|ignored| rel_path.starts_with(ignored))
     }
 
     /// Whether the file at an absolute path is withheld from peers because it is untracked, and it
@@ -305,7 +307,7 @@ impl Sample {
                 .checkout
                 .tracked
                 .iter()
-                .any(|place| self.project.root.join(place) == real)
+                .any(|rel_path| self.project.root.join(rel_path) == real)
             && !inputs.any(|input| input.real_path().is_ok_and(|input| real.starts_with(input)))
     }
 
@@ -315,24 +317,24 @@ impl Sample {
         texts.map(|text| self.project.root.join(text)).collect()
     }
 
-    /// Whether `place` is sent with the engine, either directly or as the target of a symlink that is.
-    fn engine_reaches(&self, place: &Path) -> bool {
+    /// Whether `rel_path` is sent with the engine, either directly or as the target of a symlink that is.
+    fn engine_reaches(&self, rel_path: &Path) -> bool {
         let root = &self.project.root;
         let mut links = paths_in(root, false, 9);
         links.retain(|link| root.join(link).is_symlink() && self.engine_names(link));
         let mut targets = links.iter().flat_map(|link| root.join(link).real_path());
-        self.engine_names(place)
-            || targets.any(|target| target != *root && root.join(place).starts_with(target))
+        self.engine_names(rel_path)
+            || targets.any(|target| target != *root && root.join(rel_path).starts_with(target))
     }
 
-    /// Whether the engine names a place: it is in the engine's directory, or in an ignored one around that.
-    fn engine_names(&self, place: &Path) -> bool {
+    /// Whether the engine names a relative path: it is in the engine's directory, or in an ignored one around that.
+    fn engine_names(&self, rel_path: &Path) -> bool {
         let mut parts = self
             .engine
             .iter()
             .flat_map(|engine| engine.ancestors().enumerate());
         parts.any(|(up, part)| {
-            (up <= 1 || self.ignores(part)) && part != Path::new("") && place.starts_with(part)
+            (up <= 1 || self.ignores(part)) && part != Path::new("") && rel_path.starts_with(part)
         })
     }
 
@@ -345,8 +347,10 @@ impl Sample {
             |path: &PathBuf| path.real_path().is_ok_and(|real| real.starts_with(&secret));
         match &suite.reason {
             LocalSuiteReason::OutsideFile(_) => assert!(named.iter().any(is_secret), "{suite:?}"),
-            LocalSuiteReason::Excluded(place) => {
-                assert!(place.ends_with("js") && self.excludes(&self.project.root.join(place)));
+            LocalSuiteReason::Excluded(rel_path) => {
+                assert!(
+                    rel_path.ends_with("js") && self.excludes(&self.project.root.join(rel_path))
+                );
             }
             _ => panic!("{suite:?}"),
         }
@@ -377,12 +381,12 @@ impl Sample {
             assert!(arrives(file), "the named {} is missing", file.display());
         }
         for file in files_in(root).iter().filter(|_| needs_project) {
-            let place = file.strip_prefix(root).unwrap();
-            if self.engine_names(place) || !self.ignores(place) {
+            let rel_path = file.strip_prefix(root).unwrap();
+            if self.engine_names(rel_path) || !self.ignores(rel_path) {
                 assert!(
                     arrives(file),
                     "the project's {} is missing",
-                    place.display()
+                    rel_path.display()
                 );
             }
         }
@@ -404,10 +408,10 @@ impl Sample {
             if named_files.contains(&origin) {
                 continue;
             }
-            let place = origin.strip_prefix(root).ok().filter(|_| needs_project);
-            let place = place.unwrap_or_else(|| panic!("the unnamed {shown} arrives"));
+            let rel_path = origin.strip_prefix(root).ok().filter(|_| needs_project);
+            let rel_path = rel_path.unwrap_or_else(|| panic!("the unnamed {shown} arrives"));
             assert!(
-                !self.ignores(place) || self.engine_reaches(place),
+                !self.ignores(rel_path) || self.engine_reaches(rel_path),
                 "the ignored {shown} arrives"
             );
         }

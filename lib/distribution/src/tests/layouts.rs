@@ -753,14 +753,14 @@ fn unasked(project: &mut ProjectSettings, inputs: &mut PeerInputs, scope: InputS
 
 /// Returns the answers of git that a layout's script has noted.
 fn checkout(root: &Path) -> FakeCheckout {
-    let places = |name: &str| {
+    let rel_paths = |name: &str| {
         let text = std::fs::read_to_string(root.with_file_name(name)).unwrap_or_default();
         text.lines().map(PathBuf::from).collect()
     };
     FakeCheckout {
         root: root.into(),
-        ignored: places("ignored"),
-        tracked: places("tracked"),
+        ignored: rel_paths("ignored"),
+        tracked: rel_paths("tracked"),
         has_no_repository: root.with_file_name("no-git").exists(),
         is_git_broken: root.with_file_name("broken-git").exists(),
         test: Some("test/a.js".into()),
@@ -812,10 +812,14 @@ fn describe(layout: &Layout) -> Vec<String> {
     if distribution.needs_request {
         lines.push("needs a request".into());
     }
-    for place in &sent.sent_although_ignored {
-        lines.push(format!("leaves {}", place.display()));
+    for rel_path in &sent.sent_although_ignored {
+        lines.push(format!("leaves {}", rel_path.display()));
     }
-    let withheld = Vec::from_iter(sent.withheld.iter().map(|place| place.to_string_lossy()));
+    let withheld = Vec::from_iter(
+        sent.withheld
+            .iter()
+            .map(|rel_path| rel_path.to_string_lossy()),
+    );
     lines.push(format!("withholds {}\n", withheld.join(" ")));
     let output = std::fs::read_to_string(root.with_file_name("output")).unwrap_or_default();
     if let Some(hint) = sent.omitted.hint(&output) {
@@ -831,8 +835,8 @@ fn describe(layout: &Layout) -> Vec<String> {
     for shipment in sent.shipments {
         let tree = scan(&shipment.selection, &mut StatCache::load("/nowhere/cache")).unwrap();
         lines.extend(tree.unsent.notice().map(|notice| format!("lacks {notice}")));
-        for place in tree.programs.stubs.keys() {
-            lines.push(format!("stubs {}", place.display()));
+        for rel_path in tree.programs.stubs.keys() {
+            lines.push(format!("stubs {}", rel_path.display()));
         }
         for library in tree.programs.libraries {
             lines.push(format!("adds {}", library.place.display()));

@@ -9,19 +9,19 @@ use flotilla_os::git::GitFile;
 use flotilla_suites::{InputScope, PeerInputs, PeerProgram, ProgramRole};
 
 use super::*;
-use crate::places::{is_never_sent, typed_children};
+use crate::relative_paths::{is_never_sent, typed_children};
 
 /// Stands in for git and for the suites.
 #[derive(Default)]
 struct FakeCheckout {
     root: PathBuf,
-    /// The places that git ignores.
+    /// The relative paths that git ignores.
     ignored: Vec<PathBuf>,
-    /// The places of the tracked files.
+    /// The relative paths of the tracked files.
     tracked: Vec<PathBuf>,
     is_git_broken: bool,
     has_no_repository: bool,
-    /// The place of the only test, if exclusions must not match it.
+    /// The relative path of the only test, if exclusions must not match it.
     test: Option<PathBuf>,
 }
 
@@ -40,19 +40,19 @@ impl CheckoutQueries for FakeCheckout {
         let mut files = Vec::from_iter(self.tracked.iter().map(|path| file(path, true)));
         let mut pending = vec![PathBuf::new()];
         while let Some(dir) = pending.pop() {
-            for (place, kind) in typed_children(&self.root, &dir) {
-                if is_never_sent(&place)
+            for (rel_path, kind) in typed_children(&self.root, &dir) {
+                if is_never_sent(&rel_path)
                     || self
                         .ignored
                         .iter()
-                        .any(|ignored| place.starts_with(ignored))
+                        .any(|ignored| rel_path.starts_with(ignored))
                 {
                     continue;
                 }
                 if kind.is_dir() {
-                    pending.push(place);
-                } else if !self.tracked.contains(&place) {
-                    files.push(file(&place, false));
+                    pending.push(rel_path);
+                } else if !self.tracked.contains(&rel_path) {
+                    files.push(file(&rel_path, false));
                 }
             }
         }

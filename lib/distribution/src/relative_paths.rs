@@ -1,4 +1,4 @@
-//! Operations on *places*, which are normalized paths relative to the root.
+//! Operations on normalized paths that are relative to the root.
 
 use std::collections::BTreeSet;
 use std::fs::FileType;
@@ -13,7 +13,7 @@ use flotilla_store::inputs::EXCLUDED;
 const MAX_LINKS: usize = 40;
 
 /// Follows the symlinks in `path` for as long as they stay in the project, and adds them to
-/// `links`. Returns the resulting place.
+/// `links`. Returns the resulting relative path.
 pub fn follow_links(root: &Path, path: &Path, links: &mut Vec<PathBuf>) -> PathBuf {
     let mut path = normalize(path);
     for _ in 0..MAX_LINKS {
@@ -42,57 +42,60 @@ fn follow_first_link(root: &Path, path: &Path) -> Option<(PathBuf, PathBuf)> {
     let mut target = normalize(&link.parent()?.join(text));
     // The scan rewrites such a link so that it leads straight to its real path.
     if target.is_absolute() || target.starts_with("..") {
-        target = real_place(root, link)?;
+        target = real_rel_path(root, link)?;
     }
     let rest = path.strip_prefix(link).ok()?;
     Some((link.into(), normalize(&target.join(rest))))
 }
 
-/// Returns the place that a path really is, unless that is missing or outside the project.
-pub fn real_place(root: &Path, path: &Path) -> Option<PathBuf> {
+/// Resolves a path, and returns it relative to the root, unless that is missing or outside the project.
+pub fn real_rel_path(root: &Path, path: &Path) -> Option<PathBuf> {
     let real = root.join(path).real_path().ok()?;
     Some(real.strip_prefix(root).ok()?.into())
 }
 
-/// Whether `place` is one of `places`, or is below one.
-pub fn is_within(place: &Path, places: &BTreeSet<PathBuf>) -> bool {
-    place.ancestors().any(|part| places.contains(part))
+/// Whether `rel_path` is one of `rel_paths`, or is below one.
+pub fn is_within(rel_path: &Path, rel_paths: &BTreeSet<PathBuf>) -> bool {
+    rel_path.ancestors().any(|part| rel_paths.contains(part))
 }
 
-/// Whether sending the `named` paths also sends the file that `place` resolves to. Sending a directory includes its
+/// Whether sending the `named` paths also sends the file that `rel_path` resolves to. Sending a directory includes its
 /// symlinks, but not their targets.
-pub fn is_part_of(root: &Path, place: &Path, named: &BTreeSet<PathBuf>) -> bool {
-    is_within(place, named) && !place.ancestors().any(|part| root.join(part).is_symlink())
+pub fn is_part_of(root: &Path, rel_path: &Path, named: &BTreeSet<PathBuf>) -> bool {
+    is_within(rel_path, named)
+        && !rel_path
+            .ancestors()
+            .any(|part| root.join(part).is_symlink())
 }
 
-/// Whether one of `places` is `dir`, or is below it.
-pub fn has_any_of(dir: &Path, places: &BTreeSet<PathBuf>) -> bool {
+/// Whether one of `rel_paths` is `dir`, or is below it.
+pub fn has_any_of(dir: &Path, rel_paths: &BTreeSet<PathBuf>) -> bool {
     // Paths are sorted by components, so everything in a directory comes right after it.
-    let mut following = places.range::<Path, _>((Bound::Included(dir), Bound::Unbounded));
+    let mut following = rel_paths.range::<Path, _>((Bound::Included(dir), Bound::Unbounded));
     following.next().is_some_and(|next| next.starts_with(dir))
 }
 
-/// Whether a scan skips the entry at this place because of its name.
-pub fn is_never_sent(place: &Path) -> bool {
-    EXCLUDED.iter().any(|name| place.ends_with(name))
+/// Whether a scan skips the entry at this relative path because of its name.
+pub fn is_never_sent(rel_path: &Path) -> bool {
+    EXCLUDED.iter().any(|name| rel_path.ends_with(name))
 }
 
-/// Returns the largest entries at or below `place` that contain none of `others`, and could be
+/// Returns the largest entries at or below `rel_path` that contain none of `others`, and could be
 /// sent.
-pub fn parts_without(root: &Path, place: &Path, others: &BTreeSet<PathBuf>) -> Vec<PathBuf> {
-    if others.contains(place) || is_never_sent(place) {
+pub fn parts_without(root: &Path, rel_path: &Path, others: &BTreeSet<PathBuf>) -> Vec<PathBuf> {
+    if others.contains(rel_path) || is_never_sent(rel_path) {
         Vec::new()
-    } else if has_any_of(place, others) {
-        let entries = children(root, place);
+    } else if has_any_of(rel_path, others) {
+        let entries = children(root, rel_path);
         Vec::from_iter(entries.flat_map(|entry| parts_without(root, &entry, others)))
     } else {
-        vec![place.into()]
+        vec![rel_path.into()]
     }
 }
 
-/// Returns the places of a directory's entries, or none if it cannot be read.
+/// Returns the relative paths of a directory's entries, or none if it cannot be read.
 pub fn children(root: &Path, dir: &Path) -> impl Iterator<Item = PathBuf> {
-    typed_children(root, dir).map(|(place, _)| place)
+    typed_children(root, dir).map(|(rel_path, _)| rel_path)
 }
 
 /// Like [`children`], with the type of each entry. Symlinks are not followed.
@@ -109,9 +112,9 @@ pub fn top_level(path: &Path) -> Option<PathBuf> {
         .map(PathBuf::from)
 }
 
-/// Whether the last component of `place` starts with a dot.
-pub fn has_hidden_name(place: &Path) -> bool {
-    (place.file_name()).is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
+/// Whether the last component of `rel_path` starts with a dot.
+pub fn has_hidden_name(rel_path: &Path) -> bool {
+    (rel_path.file_name()).is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
 }
 
 #[cfg(test)]
@@ -126,7 +129,8 @@ mod tests {
             std::fs::create_dir_all(root.join(dir)).unwrap();
         }
         std::os::unix::fs::symlink("../generated", root.join("tests/link")).unwrap();
-        let is_sent = |place: &str| is_part_of(root, place.as_ref(), &["tests".into()].into());
+        let is_sent =
+            |rel_path: &str| is_part_of(root, rel_path.as_ref(), &["tests".into()].into());
         assert!(is_sent("tests/own"));
         assert!(!is_sent("tests/link") && !is_sent("tests/link/tables") && !is_sent("generated"));
     }
