@@ -1,5 +1,5 @@
-//! Explains why a test is skipped, is expected to fail, has a flag or lacks a variant. Used only by
-//! `runner why`, never by a run.
+//! Explains why a test is skipped, is expected to fail, has a flag or lacks a variant, for
+//! `runner why`. A run only asks whether each selected test was named.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
