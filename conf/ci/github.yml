@@ -29,7 +29,7 @@ jobs:
       - uses: actions/checkout@v7
         with:
           submodules: true
-      - uses: actions/cache/restore@v5
+      - uses: actions/cache/restore@v6
         id: flotilla
         with:
           path: ~/flotilla
@@ -40,14 +40,14 @@ jobs:
           test -x ~/flotilla/bin/runner || cargo install --locked --no-default-features \
             --root ~/flotilla --git "$FLOTILLA_GIT" --rev "$FLOTILLA_REV" flotilla-runner
           echo ~/flotilla/bin >>"$GITHUB_PATH"
-      - uses: actions/cache/save@v5
+      - uses: actions/cache/save@v6
         if: steps.flotilla.outputs.cache-hit != 'true'
         with:
           path: ~/flotilla
           key: ${{ steps.flotilla.outputs.cache-primary-key }}
 
       # The history lets the slowest tests start first.
-      - uses: actions/cache@v5
+      - uses: actions/cache@v6
         with:
           path: ~/.cache/flotilla/history/*.sqlite
           key: history-${{ matrix.shard }}-${{ github.run_id }}
@@ -77,7 +77,7 @@ jobs:
     if: ${{ always() }} # A skipped job would count as a passed check.
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/cache/restore@v5
+      - uses: actions/cache/restore@v6
         id: flotilla
         with:
           path: ~/flotilla
@@ -88,7 +88,7 @@ jobs:
           test -x ~/flotilla/bin/runner || cargo install --locked --no-default-features \
             --root ~/flotilla --git "$FLOTILLA_GIT" --rev "$FLOTILLA_REV" flotilla-runner
           echo ~/flotilla/bin >>"$GITHUB_PATH"
-      - uses: actions/cache/save@v5
+      - uses: actions/cache/save@v6
         if: steps.flotilla.outputs.cache-hit != 'true'
         with:
           path: ~/flotilla
@@ -97,7 +97,7 @@ jobs:
         with:
           pattern: shard-*
           merge-multiple: true
-      - uses: actions/cache/restore@v5
+      - uses: actions/cache/restore@v6
         with:
           path: main
           key: main-results-${{ github.run_id }}-${{ github.run_attempt }}
@@ -133,7 +133,7 @@ jobs:
           mkdir -p main
           # An incomplete run would make the missing tests look new in every pull request.
           [ -e incomplete ] || cp run.ndjson main/run.ndjson
-      - uses: actions/cache/save@v5
+      - uses: actions/cache/save@v6
         if: ${{ !cancelled() && github.ref == 'refs/heads/main' }}
         with:
           path: main
