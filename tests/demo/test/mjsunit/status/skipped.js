@@ -1,3 +1,5 @@
-// SKIP in the status file: this test would fail. A runner that does not read status files shows it.
+// SKIP in the status file. The README runs this test anyway, to show a failure.
 
-fail('a skipped test ran');
+// The mistake: without a comparison function, sort() compares numbers as text.
+const numbers = [10, 2, 1];
+assertEquals([1, 2, 10], numbers.sort());
