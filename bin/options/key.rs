@@ -162,8 +162,8 @@ impl SettingKey {
             let table = self.around(value);
             check(table.clone()).map(|()| table)
         };
-        // A list setting also accepts a single string, so detect lists first. Otherwise `a,b` would be
-        // read as one entry instead of two.
+        // A list setting also accepts a single string, so detect lists first. Otherwise `a,b` would
+        // be read as one entry instead of two.
         let is_list = try_value(Value::Array(Vec::new())).is_ok();
         let plain = if is_list {
             // `a,$MORE` has an empty entry if that variable is unset.

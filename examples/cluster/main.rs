@@ -161,7 +161,8 @@ fn runner(root: &str) -> Result<Command> {
     Ok(runner)
 }
 
-/// Returns a [`runner`] command that runs as `machine`, with a separate history, and one job slot like each peer.
+/// Returns a [`runner`] command that runs as `machine`, with a separate history, and one job slot
+/// like each peer.
 fn runner_on(machine: &Machine, root: &str) -> Result<Command> {
     let mut runner = runner(root)?;
     runner.arg("--home").arg(machine.home()).arg("--jobs=1");

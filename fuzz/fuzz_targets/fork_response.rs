@@ -1,4 +1,5 @@
-//! Fuzzes the parser of a fork server's responses. The ranges in a parsed response must be within the input.
+//! Fuzzes the parser of a fork server's responses. The ranges in a parsed response must be within
+//! the input.
 
 #![no_main]
 

@@ -24,8 +24,9 @@ pub enum CrossCheckFinding {
     /// The run stopped, or a machine was lost. The original result is reported, but must not be
     /// written to expectations.
     Unconfirmed,
-    /// The check was skipped, because this machine was behind on checks and had just reproduced the same failure
-    /// cause in other tests. The original result counts, but must not be written to expectations.
+    /// The check was skipped, because this machine was behind on checks and had just reproduced the
+    /// same failure cause in other tests. The original result counts, but must not be written to
+    /// expectations.
     NotChecked,
     /// The test's files changed between the attempts, so the results cannot be compared.
     InputsChanged,

@@ -3,10 +3,10 @@
 //! A cache that wrongly trusts timestamps can report a pass for stale content. They are therefore
 //! only trusted where they are known to be reliable; elsewhere, files are reread.
 //!
-//! The caches hold test262's frontmatter, and the digests of files of 1 MiB or more. An entry is used
-//! if the file's inode, size and sub-second change time are unchanged, and the file was last modified
-//! at least two seconds before it was read. This check can miss writes by a process that already has
-//! the file memory-mapped. A damaged or read-only cache only slows down startup.
+//! The caches hold test262's frontmatter, and the digests of files of 1 MiB or more. An entry is
+//! used if the file's inode, size and sub-second change time are unchanged, and the file was last
+//! modified at least two seconds before it was read. This check can miss writes by a process that
+//! already has the file memory-mapped. A damaged or read-only cache only slows down startup.
 
 /// The `statfs` magic numbers of file systems that update the change time on every change, using
 /// the local clock: ext4, XFS, Btrfs, F2FS and bcachefs.

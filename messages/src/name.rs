@@ -70,11 +70,12 @@ impl TestName {
         self.variation_parts().collect::<Vec<_>>().join(", ")
     }
 
-    /// Whether `wanted`, the parenthesized part of a test name on the command line, selects this test.
+    /// Whether `wanted`, the parenthesized part of a test name on the command line, selects this
+    /// test.
     ///
     /// `wanted` can be the printed [variation](Self::variation), or `MODE`, `VARIANT` or
-    /// `VARIANT, MODE` as in a list of known failures, where `*` matches any variant. A single word is
-    /// read as a variant if it is one of the run's `variants`, and as a mode otherwise.
+    /// `VARIANT, MODE` as in a list of known failures, where `*` matches any variant. A single word
+    /// is read as a variant if it is one of the run's `variants`, and as a mode otherwise.
     pub fn has_variation(&self, wanted: &str, variants: &[impl AsRef<str>]) -> bool {
         let (variant, mode) = match wanted.split_once(',') {
             Some((variant, mode)) => (variant.trim(), mode.trim()),

@@ -127,8 +127,9 @@ impl FailureReason {
 
     /// Like [`Self::cause`], but drops the punctuation around each replaced path or number.
     ///
-    /// Users' lists of known failures [identify harness errors](crate::SubtestResult::harness_error) by this
-    /// string, so changing how it is computed, including the code shared with [`Self::cause`], can fail their runs.
+    /// Users' lists of known failures [identify harness
+    /// errors](crate::SubtestResult::harness_error) by this string, so changing how it is computed,
+    /// including the code shared with [`Self::cause`], can fail their runs.
     pub(crate) fn listed_cause(&self) -> String {
         without_paths_and_numbers(&self.without_values(), |_, placeholder| placeholder.into())
     }

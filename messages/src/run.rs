@@ -566,8 +566,8 @@ pub struct RunOmission {
     pub reason: String,
     /// The minimum exit code of a run with this omission.
     pub exit_code: ExitCode,
-    /// Whether the conformance score is complete despite this omission. It is if the score counts the
-    /// omitted tests as failed, or if the omission doesn't concern the scored suite.
+    /// Whether the conformance score is complete despite this omission. It is if the score counts
+    /// the omitted tests as failed, or if the omission doesn't concern the scored suite.
     pub keeps_score_whole: bool,
 }
 
@@ -581,7 +581,8 @@ impl RunOmission {
         }
     }
 
-    /// Marks this as an omission that [leaves the conformance score complete](Self::keeps_score_whole).
+    /// Marks this as an omission that [leaves the conformance score
+    /// complete](Self::keeps_score_whole).
     #[must_use]
     pub fn with_whole_score(self) -> Self {
         Self {
@@ -610,8 +611,8 @@ pub struct RunConclusion {
 }
 
 impl RunConclusion {
-    /// Returns why the conformance score doesn't cover all selected tests, given how the run ended, or
-    /// `None` if it does.
+    /// Returns why the conformance score doesn't cover all selected tests, given how the run ended,
+    /// or `None` if it does.
     pub fn why_score_is_partial(
         summary: &RunSummary,
         cause: Option<&str>,

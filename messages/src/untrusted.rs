@@ -41,8 +41,8 @@ pub fn untrusted_cause(text: impl AsRef<[u8]>, limit: usize) -> String {
     shortened_in_middle(&untrusted_text(text, usize::MAX), limit)
 }
 
-/// Shortens a text to `limit` characters, and says so. Keeps the start and the end, since an assertion
-/// often has the actual value first and the expected one last.
+/// Shortens a text to `limit` characters, and says so. Keeps the start and the end, since an
+/// assertion often has the actual value first and the expected one last.
 pub fn shortened_in_middle(text: &str, limit: usize) -> String {
     const MARK: &str = " [...shortened...] ";
     if text.chars().nth(limit).is_none() {

@@ -1,7 +1,8 @@
-//! Checks which build a run tests, and the configuration name under which the history stores its results, for each
-//! project layout and source of settings.
+//! Checks which build a run tests, and the configuration name under which the history stores its
+//! results, for each project layout and source of settings.
 //!
-//! The names in the snapshots are keys in users' existing histories. Changing one loses the results stored under it.
+//! The names in the snapshots are keys in users' existing histories. Changing one loses the results
+//! stored under it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -21,11 +22,12 @@ case $* in *a.js*|*A.a*) echo "$0" >> "$FIXTURE/ran" ;; esac
 
 /// Runs each row in a new project, and returns a transcript of what was tested.
 ///
-/// A row is a command line with some special words. `ORIGIN:KEY=VALUE` adds a setting, where `ORIGIN` is `user`,
-/// `project`, `profile` or `env`. `path:dir=DIR` adds a directory to `PATH`. `$OUTSIDE` is a directory outside the
-/// project with the programs `e` and `interpreter`.
+/// A row is a command line with some special words. `ORIGIN:KEY=VALUE` adds a setting, where
+/// `ORIGIN` is `user`, `project`, `profile` or `env`. `path:dir=DIR` adds a directory to `PATH`.
+/// `$OUTSIDE` is a directory outside the project with the programs `e` and `interpreter`.
 ///
-/// For each program in the project that a row ran, the row is repeated with that program broken, and must then fail.
+/// For each program in the project that a row ran, the row is repeated with that program broken,
+/// and must then fail.
 fn table(project: impl Fn() -> Fixture, rows: &[&str]) -> String {
     let outside = Fixture::empty();
     outside.program("e", PROGRAM);
@@ -208,7 +210,8 @@ fn an_engine_that_gets_the_build() {
         "path:dir=$OUTSIDE project:shell=interpreter profile:outdir=asan",
         "path:dir=$OUTSIDE project:shell=interpreter env:shell-dir=asan",
         "project:shell=$OUTSIDE/interpreter --outdir asan --shell $OUTSIDE/interpreter",
-        // Each of these shells may be another build of the engine, so it must not be used to test `asan`.
+        // Each of these shells may be another build of the engine, so it must not be used to test
+        // `asan`.
         "project:shell=$OUTSIDE/interpreter --outdir asan",
         "path:dir=$OUTSIDE project:shell=e --outdir asan",
         "project:shell=build/e --outdir asan",

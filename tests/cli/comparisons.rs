@@ -1,4 +1,5 @@
-//! Tests `runs replay --against`, which reports a pull request's changes in the job summary and in a Markdown file.
+//! Tests `runs replay --against`, which reports a pull request's changes in the job summary and in
+//! a Markdown file.
 
 use insta::assert_snapshot;
 use support::runs::{command, runner, text};

@@ -1,5 +1,5 @@
-//! Tests the example suite for CTest, with a fake `ctest` that prints a listing. `tests/conformance/harnesses.py`
-//! compares the example with the real `ctest`.
+//! Tests the example suite for CTest, with a fake `ctest` that prints a listing.
+//! `tests/conformance/harnesses.py` compares the example with the real `ctest`.
 
 use serde_json::{Value, json};
 use support::{Fixture, Ran, assert_output};

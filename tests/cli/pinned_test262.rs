@@ -8,8 +8,8 @@ use support::{Fixture, Ran, assert_output, runner_path};
 
 const PASSES: &str = "/*---\nflags: [noStrict]\n---*/\n";
 
-/// A project without a test262 checkout, and an upstream test262 repository with three commits. Each commit adds a
-/// test, and edits `a/first`.
+/// A project without a test262 checkout, and an upstream test262 repository with three commits.
+/// Each commit adds a test, and edits `a/first`.
 struct PinnedProject {
     tree: Fixture,
     upstream: Fixture,

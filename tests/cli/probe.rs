@@ -18,7 +18,8 @@ pub fn with_shell(tree: Fixture, script: &str) -> Fixture {
     tree
 }
 
-/// Regression: tests that a probe skipped made the score partial, although the score counts them as failures.
+/// Regression: tests that a probe skipped made the score partial, although the score counts them as
+/// failures.
 #[test]
 fn tests_skipped_by_a_probe_do_not_make_the_score_partial() {
     let tree = with_shell(checkout(), "exec $JS \"$1\"");

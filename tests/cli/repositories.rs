@@ -164,7 +164,8 @@ fn dates_decide_whether_a_shallow_submodule_is_behind() {
             tree.git_in(&tree.path("test/s"), &fetch);
         }
         assert_output(&run_in(&tree, "", ""), code, &["not at its pinned commit"]);
-        // A local commit on top doesn't add the pinned commit's tests, so the result must be the same.
+        // A local commit on top doesn't add the pinned commit's tests, so the result must be the
+        // same.
         tree.git_in(
             &tree.path("test/s"),
             &["commit", "--allow-empty", "-m", "mine"],
@@ -173,8 +174,8 @@ fn dates_decide_whether_a_shallow_submodule_is_behind() {
     }
 }
 
-/// Dates don't help in a shallow clone of the project: the pinned commit's date is unknown, and the project's only
-/// commit is newer than all of the submodule's.
+/// Dates don't help in a shallow clone of the project: the pinned commit's date is unknown, and the
+/// project's only commit is newer than all of the submodule's.
 #[test]
 fn in_a_shallow_project_only_the_remotes_newest_commit_counts_as_ahead() {
     let upstream = Fixture::empty();

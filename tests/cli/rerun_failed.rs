@@ -4,9 +4,9 @@ use std::fs;
 
 use support::{BUILD_CONFIG, Fixture, Ran, add_runner_to_path, assert_output, runs};
 
-/// A script that serves as each test of the suites `s` and `t`, and as the engine of a V8 build. It logs the test's
-/// name, and fails if the file `NAME.fails` contains a shell condition that is true. The condition can read the test's
-/// flags and seed from `$*`.
+/// A script that serves as each test of the suites `s` and `t`, and as the engine of a V8 build. It
+/// logs the test's name, and fails if the file `NAME.fails` contains a shell condition that is
+/// true. The condition can read the test's flags and seed from `$*`.
 const TEST: &str = r#"#!/bin/sh
 for word in "$0" "$@"; do case $word in *.js) name=$(basename "$word" .js);; esac; done
 [ "$name" ] || exit 0
@@ -15,8 +15,8 @@ run=$(grep -c "$name" "$FIXTURE/ran")
 ! { [ -e "$FIXTURE/$name.fails" ] && . "$FIXTURE/$name.fails"; }
 "#;
 
-/// The shell functions of the scenarios. `red` and `green` run `runner` and expect it to fail or pass, and `R` runs
-/// `runner --rerun-failed`.
+/// The shell functions of the scenarios. `red` and `green` run `runner` and expect it to fail or
+/// pass, and `R` runs `runner --rerun-failed`.
 const PRELUDE: &str = r#"set -e
 fail() { echo "${2:-true}" > "$1.fails"; }
 fail_with() { fail "$1" "case \"\$0 \$*\" in *$2*) ;; *) false;; esac"; }
@@ -67,8 +67,8 @@ fn shell(tree: &Fixture, script: &str) -> Ran {
     )))
 }
 
-/// The setup commands, the command to check, the tests that it must run, its exit code, and text that it must print.
-/// If the text is empty, the command must print nothing to standard error.
+/// The setup commands, the command to check, the tests that it must run, its exit code, and text
+/// that it must print. If the text is empty, the command must print nothing to standard error.
 type Scenario = (&'static str, &'static str, &'static str, i32, &'static str);
 
 fn check(project: fn() -> Fixture, scenarios: &[Scenario]) {
@@ -150,7 +150,8 @@ fn failures_of_the_last_run_under_other_settings() {
         ("green; fail_with a --x; red --extra-flags=--x; red --extra-flags=--x --rerun-failed", "R", "", 1, "--extra-flags=--x"),
         ("green; fail_with a --x; red --extra-flags=--x; fix a; R --extra-flags=--x", "R", "", 0, ""),
         ("fail_with a --x; red --extra-flags=--x", "R", "", 2, "--extra-flags=--x --rerun-failed"),
-        // The test was flaky with other flags, but that run passed, so the rerun has nothing to report.
+        // The test was flaky with other flags, but that run passed, so the rerun has nothing to
+        // report.
         ("green; fail a '[ $run = 2 ]'; green --extra-flags=--x --retries 1", "R", "", 0, ""),
         ("fail c; red; rm -r test/t", "R", "", 0, "now deleted or skipped: t/c"),
         ("fail c; red; echo \"command = '{build}/e {file}'\" > test/t/suite.toml; echo \"files = '*.js'\" >> test/t/suite.toml", "R", "", 2, "needs a build"),

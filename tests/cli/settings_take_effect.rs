@@ -391,7 +391,8 @@ fn a_tilde_is_the_home_directory_before_a_path_is_checked() {
         &["1 failed"],
     );
     assert!(home.path("r.xml").exists());
-    // The project's `runner.toml` comes from the repository, so it must not access the user's home directory.
+    // The project's `runner.toml` comes from the repository, so it must not access the user's home
+    // directory.
     assert_output(
         &with("junit = '~/r.xml'", ""),
         2,

@@ -12,8 +12,8 @@ echo "[ RUN      ] $name"
 echo "[       OK ] $name"
 "#;
 
-/// A test script that writes a file with a fixed name in `TMPDIR`, waits until the other test has done the same, and
-/// checks that its file was not overwritten.
+/// A test script that writes a file with a fixed name in `TMPDIR`, waits until the other test has
+/// done the same, and checks that its file was not overwritten.
 const USES_A_FIXED_NAME: &str = r#"set -e
 [ "$TMPDIR/" = "$TEST_TMPDIR" ]
 echo $$ >"$TMPDIR/file"

@@ -41,8 +41,8 @@ fn assert_verdicts(ran: &Ran) {
     }
 }
 
-/// Runs tests with two peers, and calls `meanwhile` once the first test has finished. The run is blocked from
-/// finishing until it emits a notice that contains `until`.
+/// Runs tests with two peers, and calls `meanwhile` once the first test has finished. The run is
+/// blocked from finishing until it emits a notice that contains `until`.
 async fn run_while(until: &'static str, meanwhile: impl AsyncFnOnce(&mut Cluster)) -> Ran {
     let (fixture, gate) = tree_with_failures();
     let tree = open(&fixture, 60);

@@ -1,4 +1,5 @@
-//! Checks that git-ignored files are only sent if the settings refer to them, however the user consented to sending.
+//! Checks that git-ignored files are only sent if the settings refer to them, however the user
+//! consented to sending.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -110,7 +111,8 @@ fn the_advice_for_a_missing_directory_works_as_printed() {
     tree.file("test/s/suite.toml", [SUITE, advice].concat());
     assert_output(&on_worker(&tree, &[]), 0, &["1 passed"]);
 
-    // The hint must not suggest an `inputs` line if only plain files, such as the secret key, are omitted.
+    // The hint must not suggest an `inputs` line if only plain files, such as the secret key, are
+    // omitted.
     tree.file("test/s/a.sh", "false");
     let ran = on_worker(&tree, &["--inputs=cache"]);
     assert_output(&ran, 1, &["not sent to other machines: 0.o, "]);
@@ -276,7 +278,8 @@ fn a_checkout_of_node_sends_no_untracked_file_from_outside_its_tests() {
     ] {
         tree.file(file, "");
     }
-    // Files that an untracked nested repository tracks are not part of Node's public sources, so they aren't sent.
+    // Files that an untracked nested repository tracks are not part of Node's public sources, so
+    // they aren't sent.
     tree.git_in(&tree.path("repro"), &["init"]);
     tree.git_in(&tree.path("repro"), &["add", "--all"]);
     let listing = listing(&tree, &[]);

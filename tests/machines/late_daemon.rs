@@ -1,4 +1,5 @@
-//! Checks that a run still gets peers if the local daemon is stopped or hung when the run starts, and responds later.
+//! Checks that a run still gets peers if the local daemon is stopped or hung when the run starts,
+//! and responds later.
 
 use std::process::{Command, Stdio};
 
@@ -8,7 +9,8 @@ use support::{Fixture, Ran, assert_output};
 
 use crate::runs::runner;
 
-/// Returns a project whose first test creates the file `started`, and then blocks until `condition` is true.
+/// Returns a project whose first test creates the file `started`, and then blocks until `condition`
+/// is true.
 fn project(consent: &str, condition: &str) -> Fixture {
     let tree = Fixture::empty();
     tree.file("runner.toml", "");
@@ -120,7 +122,8 @@ fn late_peers_need_the_same_consent_and_variables() {
         });
         assert_output(&ran, 1, &["2 passed, 1 failed"]);
         assert_eq!(ran.stderr(), "");
-        // The `local_only` field shows that the run has ruled out peers, rather than finishing before they joined.
+        // The `local_only` field shows that the run has ruled out peers, rather than finishing
+        // before they joined.
         let events = std::fs::read_to_string(tree.path("events")).unwrap();
         assert!(
             events.contains("local_only") && !events.contains("spare"),

@@ -1,5 +1,5 @@
-//! Plants hidden, private and ignored files in a project, before and during a run, and compares what a worker
-//! receives with the rule in docs/reference/what-peers-get.md.
+//! Plants hidden, private and ignored files in a project, before and during a run, and compares
+//! what a worker receives with the rule in docs/reference/what-peers-get.md.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -121,7 +121,8 @@ fn suite_toml(texts: &[String]) -> String {
     settings
 }
 
-/// Runs the project's only test on a worker. Returns the planted files that the worker has received.
+/// Runs the project's only test on a worker. Returns the planted files that the worker has
+/// received.
 fn received_files(
     files: &PlantedFiles,
     texts: &[String],
@@ -131,7 +132,8 @@ fn received_files(
     tree.file("test/s/a.sh", "grep -rlx planted . >&2; echo listed >&2");
     tree.file("test/s/suite.toml", suite_toml(texts));
     tree.file(".gitignore", "*.pem\n.env\n/build\ngenerated/\n/cache\n");
-    // A file of this size is read again when it is sent. If it has changed by then, the project is scanned again.
+    // A file of this size is read again when it is sent. If it has changed by then, the project is
+    // scanned again.
     tree.file("large", "a".repeat(200_000));
     outside.file(
         "launch",

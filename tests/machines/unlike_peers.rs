@@ -62,7 +62,8 @@ fn an_unsent_variable_of_the_engine_keeps_discovered_peers_out() {
         0,
         &["all tests run on this machine: other machines would lack MYJS_GC"],
     );
-    // Without `--network`, the notice appears when the peer would have joined. The test waits for that notice.
+    // Without `--network`, the notice appears when the peer would have joined. The test waits for
+    // that notice.
     tree.file(
         "test/s/b.sh",
         "until grep -q notice.*MYJS_GC events; do sleep 0.05; done",
@@ -140,8 +141,8 @@ fn only_an_explicit_locale_keeps_a_custom_suite_off_a_peer_that_lacks_it() {
     );
 }
 
-/// Compiles `main` into a program that links zlib. Returns a command prefix under which the program loads a different
-/// version of zlib than it does on peers.
+/// Compiles `main` into a program that links zlib. Returns a command prefix under which the program
+/// loads a different version of zlib than it does on peers.
 fn with_other_zlib(tree: &Fixture, program: &str, main: &str) -> String {
     let headers = "#include <stdlib.h>\n#include <unistd.h>";
     tree.file(

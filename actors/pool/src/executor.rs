@@ -39,7 +39,8 @@ pub struct Lease {
     pub uses_extra_slot: bool,
     /// See [`TestCase::retires_engines`].
     pub retires_engines: bool,
-    /// Whether a peer's proxy may decline to send the test, and answer with [`LeaseResult::LocalOnly`].
+    /// Whether a peer's proxy may decline to send the test, and answer with
+    /// [`LeaseResult::LocalOnly`].
     pub may_stay_local: bool,
 }
 

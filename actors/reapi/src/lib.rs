@@ -18,14 +18,16 @@
 //!
 //! # Errors and queues
 //!
-//! Transient errors, including an HTTP proxy's error pages, are retried for about five seconds. After that, the
-//! server is treated as a lost peer, and `runner` reconnects. If the server requests a delay (`RetryInfo`),
-//! `runner` waits that long. If the requested delays for one request exceed a minute in total, `runner` continues
-//! without the server. If the server loses an action, the action is executed up to three times in all, unless it
-//! already has a result or has timed out. Authentication and argument errors are not retried.
+//! Transient errors, including an HTTP proxy's error pages, are retried for about five seconds.
+//! After that, the server is treated as a lost peer, and `runner` reconnects. If the server
+//! requests a delay (`RetryInfo`), `runner` waits that long. If the requested delays for one
+//! request exceed a minute in total, `runner` continues without the server. If the server loses an
+//! action, the action is executed up to three times in all, unless it already has a result or has
+//! timed out. Authentication and argument errors are not retried.
 //!
-//! While the server reports that actions are queued, `runner` waits for up to 30 × `peer-timeout`, an hour by
-//! default. Idle local slots take over queued tests within ten seconds, except for the repeats of a cross-check.
+//! While the server reports that actions are queued, `runner` waits for up to 30 × `peer-timeout`,
+//! an hour by default. Idle local slots take over queued tests within ten seconds, except for the
+//! repeats of a cross-check.
 
 mod action;
 mod attempt;

@@ -7,8 +7,8 @@ use flotilla_os::linux::time_zone::{is_utc, zone_file};
 use rustix::fs::Mode;
 use rustix::process::{Resource, getrlimit, setrlimit, umask};
 
-/// Returns the system conditions under which this process runs tests. `env` contains the environment
-/// variables of all tests, and `locales` the locales that they need.
+/// Returns the system conditions under which this process runs tests. `env` contains the
+/// environment variables of all tests, and `locales` the locales that they need.
 pub fn current<'a>(
     env: impl IntoIterator<Item = &'a (String, String)>,
     locales: impl IntoIterator<Item = &'a String>,
@@ -25,8 +25,8 @@ pub fn current<'a>(
             conditions.time_zones.insert(zone.into());
         }
     }
-    // Only require the locales that are installed on this machine. For any other, local tests fall back
-    // to the C locale too.
+    // Only require the locales that are installed on this machine. For any other, local tests fall
+    // back to the C locale too.
     let installed = locale::installed();
     let is_installed = |name: &&String| installed.contains(&locale::normalized(name));
     conditions.locales = locales.into_iter().filter(is_installed).cloned().collect();

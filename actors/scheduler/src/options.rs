@@ -63,7 +63,8 @@ pub enum CrossCheckPolicy {
     #[default]
     On,
     /// Like `On`, but no check is skipped, and retries run on this machine. Used when there is a
-    /// baseline, which only this machine has, or when the results are written to an expectations file.
+    /// baseline, which only this machine has, or when the results are written to an expectations
+    /// file.
     Local,
     /// Only confinement errors and self-skips. A run that looks for rare failures must count every
     /// other one.

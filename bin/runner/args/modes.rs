@@ -75,8 +75,8 @@ options! {
         #[arg(long, requires = "baseline", help_heading = heading::REPEATS)]
         pub baseline_ok: bool,
 
-        /// First check out the commit that test262-commit pins in runner.toml, if test262 is missing or
-        /// at another commit.
+        /// First check out the commit that test262-commit pins in runner.toml, if test262 is
+        /// missing or at another commit.
         #[arg(long, help_heading = heading::EXECUTION)]
         pub fetch: bool,
 

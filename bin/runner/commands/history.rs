@@ -161,8 +161,8 @@ pub fn main(
     Ok(ExitCode::Success)
 }
 
-/// Opens the histories of these builds, and returns each with the names of its recorded configurations.
-/// With `is_chosen`, only the configurations that `request` selects are included.
+/// Opens the histories of these builds, and returns each with the names of its recorded
+/// configurations. With `is_chosen`, only the configurations that `request` selects are included.
 fn open_histories(
     descriptions: &[TreeDescription],
     request: &RunRequest,

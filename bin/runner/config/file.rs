@@ -109,7 +109,8 @@ impl ConfigFile {
         })
     }
 
-    /// Returns the line of each element of the list `key`, in this profile or else at the top level.
+    /// Returns the line of each element of the list `key`, in this profile or else at the top
+    /// level.
     pub fn lines_of(&self, profile: Option<&str>, key: &str) -> Option<Vec<usize>> {
         let document = DeValue::Table(DeTable::parse(&self.text).ok()?.into_inner());
         let table = match profile {
@@ -138,10 +139,11 @@ impl fmt::Debug for ConfigFile {
     }
 }
 
-/// Returns the exclusions in the `inputs` setting of the file at `path`, without validating its other settings.
+/// Returns the exclusions in the `inputs` setting of the file at `path`, without validating its
+/// other settings.
 ///
-/// The file's owner is not checked, because exclusions can only prevent files from being sent. Returns
-/// `None` if the file is too malformed to read them.
+/// The file's owner is not checked, because exclusions can only prevent files from being sent.
+/// Returns `None` if the file is too malformed to read them.
 pub fn read_exclusions(path: &Path) -> Option<Vec<String>> {
     #[derive(Deserialize)]
     struct Inputs {
@@ -311,8 +313,8 @@ impl ProjectFilePermissions<'_> {
         Ok(())
     }
 
-    /// Whether an `inputs` value contains only exclusions and paths inside the project. Such a value
-    /// needs no extra trust, because a `suite.toml` could list the same paths.
+    /// Whether an `inputs` value contains only exclusions and paths inside the project. Such a
+    /// value needs no extra trust, because a `suite.toml` could list the same paths.
     fn stays_in_project(self, inputs: &Value) -> bool {
         let inputs = Vec::<String>::deserialize(inputs.clone());
         inputs.is_ok_and(|inputs| {

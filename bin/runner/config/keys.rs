@@ -47,7 +47,8 @@ impl<'de> Visitor<'de> for ValidatedTable {
                     }
                     self.has_profiles = !profiles.is_empty();
                 }
-                // Deserialize these tables directly, so that errors point to the location of the offending key.
+                // Deserialize these tables directly, so that errors point to the location of the
+                // offending key.
                 "launch" => {
                     map.next_value::<LaunchTable>()?;
                 }

@@ -68,7 +68,8 @@ pub struct RunnerConfig {
     pub files: Vec<ConfigFile>,
     /// One warning per ignored environment variable.
     pub warnings: Vec<String>,
-    /// Whether `--no-config` was given, and the `inputs` exclusions in the project's `runner.toml` were unreadable.
+    /// Whether `--no-config` was given, and the `inputs` exclusions in the project's `runner.toml`
+    /// were unreadable.
     pub has_unreadable_exclusions: bool,
 }
 
@@ -93,8 +94,8 @@ pub fn load(sources: &SettingsSources<'_>) -> Result<RunnerConfig, ConfigError> 
     text("root", sources.root.into())?;
     let (mut layers, files) = file_layers(sources)?;
     let mut has_unreadable_exclusions = false;
-    // Apply the project's `inputs` exclusions even with `--no-config`. A `suite.toml` may still allow
-    // sending the project to peers, and the excluded files may contain secrets.
+    // Apply the project's `inputs` exclusions even with `--no-config`. A `suite.toml` may still
+    // allow sending the project to peers, and the excluded files may contain secrets.
     if sources.args.tree.no_config {
         match read_exclusions(&sources.root.join(SETTINGS_FILE)) {
             Some(exclusions) if exclusions.is_empty() => {}
@@ -213,7 +214,8 @@ pub fn may_name_suite_dir(root: &Path, dirs: &[PathBuf]) -> bool {
     })
 }
 
-/// Returns the layers of the user's and the project's file, lowest precedence first, and those files.
+/// Returns the layers of the user's and the project's file, lowest precedence first, and those
+/// files.
 fn file_layers(
     sources: &SettingsSources<'_>,
 ) -> Result<(Vec<Layer>, Vec<ConfigFile>), ConfigError> {

@@ -17,8 +17,8 @@ use super::values::option_for;
 use crate::options::ConfigError;
 use crate::runner::args::settings::Settings;
 
-/// Creates a settings layer from the command line or the environment, and resolves its paths against
-/// the current directory.
+/// Creates a settings layer from the command line or the environment, and resolves its paths
+/// against the current directory.
 pub fn from_cwd(mut layer: Table, origin: Origin) -> Result<SourcedValue<Table>, ConfigError> {
     expand_home(&mut layer)?;
     let here = Path::new(".");
@@ -43,8 +43,8 @@ pub fn from_cwd(mut layer: Table, origin: Origin) -> Result<SourcedValue<Table>,
     })
 }
 
-/// Expands a leading `~` in the paths of a layer. The shell doesn't expand it in settings files or in
-/// `--option=~/path`.
+/// Expands a leading `~` in the paths of a layer. The shell doesn't expand it in settings files or
+/// in `--option=~/path`.
 pub fn expand_home(layer: &mut Table) -> Result<(), ConfigError> {
     for option in all(Settings::OPTIONS) {
         let key = option.key();
@@ -75,8 +75,8 @@ fn strings(value: Option<&mut Value>) -> Vec<&mut String> {
     }
 }
 
-/// Resolves the paths of the test262 and WPT checkouts, the temporary directory, the shell and the host
-/// file in the merged settings.
+/// Resolves the paths of the test262 and WPT checkouts, the temporary directory, the shell and the
+/// host file in the merged settings.
 pub fn resolve_programs_and_checkouts(
     mut settings: Settings,
     origins: &Origins,
@@ -127,8 +127,8 @@ fn is_host_file(host: &str, dir: &Path) -> bool {
     !HostConfig::is_kind(host) && !NodeRuntime::is_kind(host) && dir.join(host).is_file()
 }
 
-/// Whether a `shell` value must be looked up in `PATH`: it is a bare name (`--shell qjs`), and `dir`
-/// contains no such file.
+/// Whether a `shell` value must be looked up in `PATH`: it is a bare name (`--shell qjs`), and
+/// `dir` contains no such file.
 fn is_looked_up_in_path(name: &str, dir: &Path) -> bool {
     let file = flotilla_os::files::program_file(&dir.join(name));
     name != BUILTIN && !name.contains(std::path::is_separator) && !file.is_file()

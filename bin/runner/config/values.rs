@@ -1,5 +1,5 @@
-//! Lets settings keys accept the same values as their command-line options, such as `jobs = "auto"`, or
-//! a single string for a list.
+//! Lets settings keys accept the same values as their command-line options, such as
+//! `jobs = "auto"`, or a single string for a list.
 
 use clap::{Arg, CommandFactory, FromArgMatches};
 use serde::Deserialize;
@@ -37,8 +37,8 @@ pub fn normalize(key: &str, value: &mut Value) -> Result<(), String> {
     };
     match (option_for(key), &*value) {
         (Some(_), Value::String(text)) => *value = parse(key, text)?,
-        // Always reject the number, but prefer the option's error message. Converting it to a string
-        // would be lossy: `label = 1.10` would become "1.1".
+        // Always reject the number, but prefer the option's error message. Converting it to a
+        // string would be lossy: `label = 1.10` would become "1.1".
         (Some(_), Value::Integer(_) | Value::Float(_)) => {
             parse(key, &value.to_string())?;
             return Err(error);

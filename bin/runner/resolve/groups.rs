@@ -34,7 +34,8 @@ pub struct ResolveInputs<'a> {
     pub origins: &'a Origins,
     /// The settings files, lowest precedence first.
     pub files: &'a [ConfigFile],
-    /// Whether `--no-config` was given, and the `inputs` exclusions in the project's `runner.toml` were unreadable.
+    /// Whether `--no-config` was given, and the `inputs` exclusions in the project's `runner.toml`
+    /// were unreadable.
     pub has_unreadable_exclusions: bool,
     pub located: &'a LocatedCheckout,
     pub mode: &'a CommandMode,
@@ -343,7 +344,8 @@ impl ResolveInputs<'_> {
         if self.runs_tests_again() && machines.remote.url.is_some() {
             machines.executors.remote_cache = machines.remote.cache;
         }
-        // Only local tests can stream their output, so `--no-capture` overrides all settings that enable peers.
+        // Only local tests can stream their output, so `--no-capture` overrides all settings that
+        // enable peers.
         if self.settings.console.no_capture {
             machines.local_jobs = None;
             machines.no_network = true;

@@ -119,7 +119,8 @@ fn with_latest_builds(mut request: RunRequest, mode: &CommandMode) -> (RunReques
         // Don't treat `--outdir` as a command-line option, which would restrict the query to the
         // current configuration.
         CommandMode::Inquiry => Origin::Environment,
-        // Treat `--outdir` as a command-line option, so that the commands that the rerun prints include it.
+        // Treat `--outdir` as a command-line option, so that the commands that the rerun prints
+        // include it.
         _ if request.selection.rerun_failed.is_some() => Origin::CommandLine,
         _ => return (request, None),
     };

@@ -274,8 +274,8 @@ fn the_command_for_a_rerun_resolves_to_the_same_tests() {
 #[test]
 fn every_option_changes_the_request() {
     const VALUES: [&str; 6] = ["7", "2/9", "0,4", "grpc://a", "127.0.0.1:1", "/a"];
-    // The first three exit the program, the next only prints, `fetch` acts before the run is planned,
-    // `framework` has one meaning, and the last needs a Node.js checkout.
+    // The first three exit the program, the next only prints, `fetch` acts before the run is
+    // planned, `framework` has one meaning, and the last needs a Node.js checkout.
     const OTHERS: [&str; 7] = [
         "help",
         "help-all",

@@ -128,7 +128,8 @@ fn schema<T: schemars::JsonSchema>(title: &str) -> String {
                     .remove(&option.key());
             }
         }
-        // `config::values` also accepts a string for these keys, so the schema must too, or editors would flag it.
+        // `config::values` also accepts a string for these keys, so the schema must too, or editors
+        // would flag it.
         for (key, form) in schema["properties"].as_object_mut().unwrap() {
             if form["type"] == "array" || key == "jobs" {
                 form["type"] = serde_json::json!([form["type"], "string"]);

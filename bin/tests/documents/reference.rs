@@ -26,7 +26,8 @@ pub fn options_and_keys(command: &Command, schema: &Value) -> String {
     for arg in visible_arguments(command) {
         let name = arg.get_long().unwrap_or(arg.get_id().as_str());
         let key = schema["properties"].get(name);
-        // A table such as `[remote]` is unrelated to the option of the same name, so it is documented separately.
+        // A table such as `[remote]` is unrelated to the option of the same name, so it is
+        // documented separately.
         let kind = key
             .map(|key| kind(resolve(&schema, key)))
             .filter(|kind| kind != "table");
@@ -103,7 +104,8 @@ fn add_subcommands(
     }
 }
 
-/// Removes the list of possible values from an option's `item`, if an item in `known` ends with the same list.
+/// Removes the list of possible values from an option's `item`, if an item in `known` ends with the
+/// same list.
 fn without_known_values(item: &str, known: &[String]) -> String {
     match item.split_once('\n') {
         Some((first, values)) if known.iter().any(|known| known.ends_with(values)) => {

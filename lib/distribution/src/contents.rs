@@ -32,7 +32,8 @@ pub enum SendScope {
     Whole,
 }
 
-/// The files for one suite, or for all that run on one kind of peer. Paths are relative to the root.
+/// The files for one suite, or for all that run on one kind of peer. Paths are relative to the
+/// root.
 #[derive(Clone, Debug, Default)]
 pub struct ShipmentContents {
     /// The suites' programs and other needs. Their named paths have been moved to the fields below.
@@ -43,7 +44,8 @@ pub struct ShipmentContents {
     pub named: BTreeSet<PathBuf>,
     /// The named relative paths at or below a symlink that leads out of the project.
     pub linked: BTreeSet<PathBuf>,
-    /// The files and directories to send besides `named` and `linked`. They may vanish before they are read.
+    /// The files and directories to send besides `named` and `linked`. They may vanish before they
+    /// are read.
     pub listed: BTreeSet<PathBuf>,
     /// The build index and the name of each suite.
     pub suites: Vec<(u32, String)>,
@@ -58,7 +60,8 @@ pub struct ShipmentContents {
 }
 
 impl ShipmentContents {
-    /// Returns the paths that one suite needs, including the user's `inputs`. `files` is still empty.
+    /// Returns the paths that one suite needs, including the user's `inputs`. `files` is still
+    /// empty.
     pub fn of_suite(
         project: &ProjectSettings,
         mut inputs: PeerInputs,
@@ -97,7 +100,8 @@ impl ShipmentContents {
             (links.map(|link| root.join(link))).chain(root.join(path).real_path())
         });
         let mut contents = Self {
-            // An input that resolves to the root or its ancestor must not expose all of the project's hidden files.
+            // An input that resolves to the root or its ancestor must not expose all of the
+            // project's hidden files.
             declared: declared.filter(|real| !root.starts_with(real)).collect(),
             inputs,
             extent,
@@ -107,7 +111,8 @@ impl ShipmentContents {
             contents.name(root, &path, exclusions);
         }
         let mut mentions = contents.add_mentions(root, exclusions);
-        // A setup command or service may create the mentioned files on the peer, so don't require sending them.
+        // A setup command or service may create the mentioned files on the peer, so don't require
+        // sending them.
         if contents.inputs.has_setup {
             mentions.clear();
         }
@@ -128,8 +133,8 @@ impl ShipmentContents {
     /// Adds the paths in the suite's arguments and variables to `listed`, if the whole project is
     /// sent.
     ///
-    /// They don't go into `named`, because some are outputs that may be deleted before they are read. Returns the
-    /// mentioned paths that tests may need on peers.
+    /// They don't go into `named`, because some are outputs that may be deleted before they are
+    /// read. Returns the mentioned paths that tests may need on peers.
     fn add_mentions(&mut self, root: &Path, exclusions: &[ExclusionPattern]) -> BTreeSet<PathBuf> {
         let mut mentions = mentioned_paths(&self.inputs.mentions, root);
         if self.extent != SendScope::Whole {

@@ -17,7 +17,8 @@ use crate::outside_files::OutsideFileError;
 use crate::platforms::{PlatformContents, merge_by_platform};
 use crate::project::{CandidateSuite, CheckoutQueries, ExcludedPattern, ProjectSettings};
 
-/// Which suites of a run may run on other machines. [`shipments`](Self::shipments) selects their files.
+/// Which suites of a run may run on other machines. [`shipments`](Self::shipments) selects their
+/// files.
 #[derive(Default)]
 pub struct DistributionPlan {
     /// The suites that stay here.
@@ -125,7 +126,8 @@ impl DistributionPlan {
         })
     }
 
-    /// Returns the number of architectures that get their own set of files, or zero if no suite is distributed.
+    /// Returns the number of architectures that get their own set of files, or zero if no suite is
+    /// distributed.
     pub fn platform_count(&self) -> usize {
         self.platforms.len()
     }
@@ -177,7 +179,8 @@ impl DistributionPlan {
                     (!platform.lacks.contains(&suite.id.0)).then_some(reason)
                 });
             }
-            // Dropping a suite drops its inputs, which another suite may have relied on, so check again.
+            // Dropping a suite drops its inputs, which another suite may have relied on, so check
+            // again.
             if suites.len() == count {
                 break;
             }
@@ -221,7 +224,8 @@ impl DistributionPlan {
         Ok(())
     }
 
-    /// Compiles the user's exclusions, and adds those from the command line that match no file to `unused_inputs`.
+    /// Compiles the user's exclusions, and adds those from the command line that match no file to
+    /// `unused_inputs`.
     fn exclusions(
         &mut self,
         project: &ProjectSettings,

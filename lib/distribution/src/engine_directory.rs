@@ -4,23 +4,25 @@
 //! if that file is missing. So everything is sent, except for what is known to belong to a build
 //! tool or to another build. A wrong guess then costs bytes instead of a verdict.
 //!
-//! The directories that the engine's symlinks point into are sent too, even if they are hidden. For a `setup` or
-//! `service` program, a hidden directory is only sent if it is a Python virtual environment. A script is treated like
-//! an engine if it comes before `{file}` in a command, and is executable or has the extension of a scripting language.
+//! The directories that the engine's symlinks point into are sent too, even if they are hidden. For
+//! a `setup` or `service` program, a hidden directory is only sent if it is a Python virtual
+//! environment. A script is treated like an engine if it comes before `{file}` in a command, and is
+//! executable or has the extension of a scripting language.
 //!
-//! In a checkout of V8 or Node, the build directories are omitted. In other projects, the following directories are
-//! omitted if the engine is a native program:
+//! In a checkout of V8 or Node, the build directories are omitted. In other projects, the following
+//! directories are omitted if the engine is a native program:
 //!
-//! - Sibling builds, such as `out/debug` beside `out/release`. A directory is a sibling build if it contains a
-//!   program with the engine's name, or if both builds have a `CMakeCache.txt`, `build.ninja` or `config.status`.
+//! - Sibling builds, such as `out/debug` beside `out/release`. A directory is a sibling build if it
+//!   contains a program with the engine's name, or if both builds have a `CMakeCache.txt`,
+//!   `build.ninja` or `config.status`.
 //! - Builds inside the engine's, such as `build/tests/debug`. Such a directory has one of those
 //!   files, and a program at the engine's relative path. Others, such as CMake's `_deps`, are parts
 //!   of the engine's build.
 //! - `CMakeFiles` in the engine's top-level directory.
 //! - Cargo's `deps`, `build`, `incremental` and `.fingerprint`, and its other profiles.
 //!
-//! Even from an omitted directory, peers get the engine's libraries, the targets of symlinks in the engine's
-//! directory, and the paths that a suite mentions.
+//! Even from an omitted directory, peers get the engine's libraries, the targets of symlinks in the
+//! engine's directory, and the paths that a suite mentions.
 
 use std::path::{Path, PathBuf};
 
@@ -86,9 +88,10 @@ fn is_intermediate(dir: &Path, parent: &Path, engines: &[PathBuf]) -> bool {
 
 /// Whether `dir` is like `target/release` or `target/TRIPLE/release`.
 fn is_cargo_profile(dir: &Path) -> bool {
-    // Cargo's lock files and `.fingerprint` identify a profile, but a copied build may have only `deps`. That name is
-    // common, so also require the `CACHEDIR.TAG` that Cargo writes when it creates the parent directory. Meson writes
-    // that tag too, so rule out a parent with `build.ninja`.
+    // Cargo's lock files and `.fingerprint` identify a profile, but a copied build may have only
+    // `deps`. That name is common, so also require the `CACHEDIR.TAG` that Cargo writes when it
+    // creates the parent directory. Meson writes that tag too, so rule out a parent with
+    // `build.ninja`.
     contains_any(dir, &[".cargo-lock", ".cargo-build-lock", ".fingerprint"])
         || dir.join("deps").exists()
             && dir.with_file_name("CACHEDIR.TAG").exists()

@@ -1,9 +1,10 @@
 //! Decides which environment variables tests get on other machines. The environment contains
-//! secrets, so only well-known variables, on/off switches and the variables listed with `--env` are sent. Values are
-//! never printed.
+//! secrets, so only well-known variables, on/off switches and the variables listed with `--env` are
+//! sent. Values are never printed.
 //!
-//! If an unsent variable starts with the engine's name, such as `MYJS_GC`, it may affect the results, so discovered
-//! peers are not used. This doesn't apply to the shells that Flotilla ships a host for, whose variables are known.
+//! If an unsent variable starts with the engine's name, such as `MYJS_GC`, it may affect the
+//! results, so discovered peers are not used. This doesn't apply to the shells that Flotilla ships
+//! a host for, whose variables are known.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -29,8 +30,9 @@ pub struct PeerEnvironment {
 }
 
 impl PeerEnvironment {
-    /// Classifies the environment variables of local tests by whether they are sent. `requested` are the names from
-    /// `--env`, and `has_only_v8_suites` is whether all selected suites are V8's own.
+    /// Classifies the environment variables of local tests by whether they are sent. `requested`
+    /// are the names from `--env`, and `has_only_v8_suites` is whether all selected suites are V8's
+    /// own.
     pub fn new(
         variables: Vec<(OsString, OsString)>,
         requested: &[String],
@@ -45,8 +47,8 @@ impl PeerEnvironment {
                 continue;
             };
             let is_local = refers_to_this_machine(&name, &value);
-            // Editors set NODE_OPTIONS in their terminals. V8's programs never read it, so it must not force V8's
-            // suites to run locally.
+            // Editors set NODE_OPTIONS in their terminals. V8's programs never read it, so it must
+            // not force V8's suites to run locally.
             if is_local && !(has_only_v8_suites && name == "NODE_OPTIONS") {
                 sorted.local_only.push(name.clone());
             }
@@ -71,8 +73,9 @@ impl PeerEnvironment {
         sorted
     }
 
-    /// Adds the project's sanitizer suppressions files to `inputs`, if the sent variables or the suite refer to them.
-    /// The `suppressions` option shows that such a file is needed, so it is sent even if it is hidden.
+    /// Adds the project's sanitizer suppressions files to `inputs`, if the sent variables or the
+    /// suite refer to them. The `suppressions` option shows that such a file is needed, so it is
+    /// sent even if it is hidden.
     pub(crate) fn add_suppressions(&self, inputs: &mut PeerInputs, root: &Path) {
         let values = self.sent.iter().map(|(_, value)| value);
         for options in values.chain(&inputs.mentions) {
@@ -164,11 +167,13 @@ fn is_well_known(name: &str) -> bool {
         .contains(&name)
 }
 
-/// Whether a variable only turns something on or off. Such a value is no secret, and any engine may read it.
+/// Whether a variable only turns something on or off. Such a value is no secret, and any engine may
+/// read it.
 fn is_switch(name: &str, value: &str) -> bool {
     const VALUES: [&str; 8] = ["0", "1", "true", "false", "on", "off", "yes", "no"];
-    // Variables with these prefixes describe a login session or a scheduler's job. They vary between otherwise
-    // identical runs, so sending them would cause misses in the Remote Execution cache.
+    // Variables with these prefixes describe a login session or a scheduler's job. They vary
+    // between otherwise identical runs, so sending them would cause misses in the Remote Execution
+    // cache.
     const SESSION_PREFIXES: [&str; 20] = [
         "XDG_",
         "SSH_",
@@ -214,8 +219,8 @@ fn refers_to_this_machine(name: &str, value: &str) -> bool {
 
 /// Returns the likely prefix of an engine's own variables, such as `MYJS_`.
 ///
-/// Returns `None` for the shells that Flotilla ships a host for. The variables that they read are well known, and
-/// other tools set unrelated variables with the same prefix, such as `D8_PATH`.
+/// Returns `None` for the shells that Flotilla ships a host for. The variables that they read are
+/// well known, and other tools set unrelated variables with the same prefix, such as `D8_PATH`.
 fn variable_prefix(engine: &TestProgram) -> Option<String> {
     let TestProgram::Shell(path) = engine else {
         return None;

@@ -1,11 +1,13 @@
 //! Determines whether git tracks or ignores a file.
 //!
-//! This module queries git for the files that are not ignored, and treats every other file as ignored. A file that is
-//! created after the query is therefore never sent by mistake. Querying for the ignored files instead would miss such
-//! a file, and that list is also incomplete before git 2.32.
+//! This module queries git for the files that are not ignored, and treats every other file as
+//! ignored. A file that is created after the query is therefore never sent by mistake. Querying for
+//! the ignored files instead would miss such a file, and that list is also incomplete before git
+//! 2.32.
 //!
-//! If git fails or there is no repository, as in an unpacked archive, all files are treated as untracked. This module
-//! then reads `.gitignore` files, `.git/info/exclude` and the user's global ignore file itself.
+//! If git fails or there is no repository, as in an unpacked archive, all files are treated as
+//! untracked. This module then reads `.gitignore` files, `.git/info/exclude` and the user's global
+//! ignore file itself.
 
 use std::collections::HashMap;
 use std::fs::FileType;
@@ -34,12 +36,14 @@ pub enum GitAnswer {
     Failed,
 }
 
-/// A directory tree with its own git listing: the root, a nested repository, or a symlinked directory.
+/// A directory tree with its own git listing: the root, a nested repository, or a symlinked
+/// directory.
 struct WorkTree {
     /// The tree's top directory, relative to the project's root.
     top: PathBuf,
     answer: GitAnswer,
-    /// The entries that git has listed, by root-relative path. A nested repository is a single entry.
+    /// The entries that git has listed, by root-relative path. A nested repository is a single
+    /// entry.
     files: HashMap<PathBuf, GitStatus>,
     /// The directories that contain those entries.
     dirs: HashMap<PathBuf, GitStatus>,
@@ -63,7 +67,8 @@ pub struct GitDirectory {
     pub answer: GitAnswer,
 }
 
-/// The status of a project's files. Queries each repository when one of its files is first looked up.
+/// The status of a project's files. Queries each repository when one of its files is first looked
+/// up.
 pub struct GitStatuses<'a> {
     root: &'a Path,
     checkout: &'a dyn CheckoutQueries,
@@ -91,7 +96,8 @@ impl<'a> GitStatuses<'a> {
         if let Some(&status) = tree.files.get(rel_path).or_else(|| tree.dirs.get(rel_path)) {
             return status;
         }
-        // Git lists neither empty directories nor special files, so check those against the ignore patterns.
+        // Git lists neither empty directories nor special files, so check those against the ignore
+        // patterns.
         let is_unlisted = dir.answer == GitAnswer::Listed && has_file(self.root, rel_path, kind);
         if is_unlisted || tree.matches(rel_path, kind.is_dir()) {
             GitStatus::Ignored
@@ -128,8 +134,9 @@ impl<'a> GitStatuses<'a> {
             Some(parent) if !is_repository(&path) && !path.is_symlink() => {
                 let outer = self.directory(parent).tree;
                 if self.trees[outer].files.contains_key(dir) {
-                    // Git lists `dir` as one entry: it is a submodule that was copied without its repository. Its
-                    // files aren't listed, so treat it as a tree without a repository.
+                    // Git lists `dir` as one entry: it is a submodule that was copied without its
+                    // repository. Its files aren't listed, so treat it as a tree without a
+                    // repository.
                     self.add_tree(dir, &path, Ok(None))
                 } else {
                     outer
@@ -148,7 +155,8 @@ impl<'a> GitStatuses<'a> {
         found
     }
 
-    /// Adds the work tree at the root-relative path `top`, with git's listing of it. Returns the tree's index.
+    /// Adds the work tree at the root-relative path `top`, with git's listing of it. Returns the
+    /// tree's index.
     fn add_tree(
         &mut self,
         top: &Path,
@@ -183,8 +191,8 @@ impl<'a> GitStatuses<'a> {
             .hidden(false)
             .ignore(false)
             .require_git(answer == GitAnswer::Listed)
-            // If an enclosing repository ignores this whole directory, skip that repository's ignore files: their
-            // patterns are not meant for the files in here.
+            // If an enclosing repository ignores this whole directory, skip that repository's
+            // ignore files: their patterns are not meant for the files in here.
             .parents(answer != GitAnswer::NoRepository || repository_of(path).is_none())
             .build_matchers();
         self.trees.push(WorkTree {

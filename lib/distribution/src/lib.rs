@@ -1,9 +1,9 @@
 //! Decides what other machines get of a project, and which suites stay on this one.
 //!
-//! [`DistributionPlan::new`] takes a [`ProjectSettings`] and the needs of its [`CandidateSuite`]s, and decides which
-//! suites may run on peers. [`DistributionPlan::shipments`] selects their files, once a run needs peers. Both read the
-//! disk and query git through [`CheckoutQueries`], but print nothing. Each module implements one
-//! rule:
+//! [`DistributionPlan::new`] takes a [`ProjectSettings`] and the needs of its [`CandidateSuite`]s,
+//! and decides which suites may run on peers. [`DistributionPlan::shipments`] selects their files,
+//! once a run needs peers. Both read the disk and query git through [`CheckoutQueries`], but print
+//! nothing. Each module implements one rule:
 //!
 //! | Module | Decides |
 //! |---|---|
@@ -19,8 +19,9 @@
 //! | `private_libraries` | What all other programs need. This runs during the scan |
 //! | `environment` | Which variables are sent |
 //!
-//! `decision` and `shipment` apply these rules in order, along with the user's exclusions. `tests` has a table of
-//! layouts, where a change to a rule needs a row, and a property test of generated ones.
+//! `decision` and `shipment` apply these rules in order, along with the user's exclusions. `tests`
+//! has a table of layouts, where a change to a rule needs a row, and a property test of generated
+//! ones.
 
 mod contents;
 mod decision;

@@ -47,10 +47,12 @@ pub struct ListingReport {
     pub has_git_failed: bool,
 }
 
-/// The parts of the project that are sent although no suite refers to them. Paths are relative to the root.
+/// The parts of the project that are sent although no suite refers to them. Paths are relative to
+/// the root.
 #[derive(Default)]
 struct ProjectParts {
-    /// The paths to walk, each with the minimum git status that an entry needs to be sent. Sorted by that status.
+    /// The paths to walk, each with the minimum git status that an entry needs to be sent. Sorted
+    /// by that status.
     starts: Vec<(PathBuf, GitStatus)>,
     /// The directories below `starts` that only build tools need. The walk skips them.
     intermediates: BTreeSet<PathBuf>,
@@ -73,7 +75,8 @@ impl ProjectFileLister<'_> {
         let mut parts = ProjectParts::default();
         match contents.extent {
             SendScope::Named => {}
-            // Node's tracked files are public, so they can be sent without consent. Untracked files may not be.
+            // Node's tracked files are public, so they can be sent without consent. Untracked files
+            // may not be.
             SendScope::NodeSources => {
                 let lowest = match statuses.directory(Path::new("")).answer {
                     GitAnswer::Listed => GitStatus::Tracked,
@@ -112,8 +115,8 @@ impl ProjectFileLister<'_> {
         self.exempt_tests_and_engines(contents, &mut found);
 
         report.has_git_failed = failure.is_some();
-        // If only explicitly named paths are sent, a git failure matters only if it made us withhold a hidden or
-        // private file.
+        // If only explicitly named paths are sent, a git failure matters only if it made us
+        // withhold a hidden or private file.
         if contents.extent != SendScope::Named || !found.withheld.is_empty() {
             report.notices.extend(failure.map(UserNotice::GitFailed));
         }
@@ -256,10 +259,12 @@ impl ProjectFileLister<'_> {
         entries
     }
 
-    /// Returns the build artifacts that the engines don't need, from the top-level directories that contain them.
+    /// Returns the build artifacts that the engines don't need, from the top-level directories that
+    /// contain them.
     ///
-    /// A build may symlink to files in an omitted or ignored directory. Such links in `program_dirs` are added to
-    /// `contents` with their targets, so that they still resolve on peers.
+    /// A build may symlink to files in an omitted or ignored directory. Such links in
+    /// `program_dirs` are added to `contents` with their targets, so that they still resolve on
+    /// peers.
     fn find_intermediates(
         self,
         contents: &mut ShipmentContents,
@@ -310,9 +315,9 @@ fn node_sources(root: &Path, inputs: &PeerInputs) -> BTreeSet<PathBuf> {
 
 /// Returns the directories whose git-ignored files are sent too.
 ///
-/// An engine or a git-ignored script may load any file near it. So for each, this returns its parent directory and the
-/// outermost ignored directory that contains it. Exempts such a script from the `rule`, like an
-/// engine.
+/// An engine or a git-ignored script may load any file near it. So for each, this returns its
+/// parent directory and the outermost ignored directory that contains it. Exempts such a script
+/// from the `rule`, like an engine.
 fn program_dirs(
     root: &Path,
     contents: &ShipmentContents,

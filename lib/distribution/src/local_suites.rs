@@ -84,7 +84,8 @@ pub enum LocalSuiteReason {
 }
 
 impl LocalSuiteReason {
-    /// Whether the user's settings are the reason: an exclusion, `distribute = false`, or a missing `distribute`.
+    /// Whether the user's settings are the reason: an exclusion, `distribute = false`, or a missing
+    /// `distribute`.
     pub fn is_configured(&self) -> bool {
         matches!(
             self,
@@ -127,7 +128,8 @@ pub fn explain(suites: &[LocalSuite], is_shown: impl Fn(&LocalSuiteReason) -> bo
     messages
 }
 
-/// Whether a suite can only be distributed if the user explicitly requests other machines, as with `--network`.
+/// Whether a suite can only be distributed if the user explicitly requests other machines, as with
+/// `--network`.
 pub fn needs_request(project: &ProjectSettings, contents: &ShipmentContents) -> bool {
     contents.extent == SendScope::Whole
         && (project.has_unreadable_exclusions
@@ -178,9 +180,11 @@ pub fn check_sendable(
     Ok(())
 }
 
-/// Checks that `root` is a project, rather than just the user's current directory, before all of it is sent.
+/// Checks that `root` is a project, rather than just the user's current directory, before all of it
+/// is sent.
 ///
-/// Mercurial checkouts are rejected, because we don't read their ignore rules and could send private files.
+/// Mercurial checkouts are rejected, because we don't read their ignore rules and could send
+/// private files.
 fn check_is_project(root: &Path, home: Option<&Path>) -> Result<(), LocalSuiteReason> {
     let mut dirs = root.ancestors().take_while(|dir| !is_repository(dir));
     if dirs.any(|dir| dir.join(".hg").is_dir()) {

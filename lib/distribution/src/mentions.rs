@@ -12,7 +12,8 @@ pub const SEPARATORS: [char; 15] = [
     '=', ':', ',', ' ', '"', '\'', '<', '>', '|', ';', '&', '(', ')', '[', ']',
 ];
 
-/// Returns the root-relative paths that seem to occur in `texts`. Only each path's first component is known to exist.
+/// Returns the root-relative paths that seem to occur in `texts`. Only each path's first component
+/// is known to exist.
 pub fn mentioned_paths(texts: &BTreeSet<String>, root: &Path) -> BTreeSet<PathBuf> {
     let entries = BTreeSet::from_iter(children(root, Path::new("")));
     let root_prefix = format!("{}/", root.display());
@@ -33,7 +34,8 @@ fn rel_path_in(word: &str) -> Option<PathBuf> {
         Some(option) => option.strip_prefix(char::is_alphabetic)?,
         None => word.trim_prefix('@'),
     };
-    // Keep what follows the last of these prefixes. A path that starts with `../` probably climbs up to the root.
+    // Keep what follows the last of these prefixes. A path that starts with `../` probably climbs
+    // up to the root.
     for start in ["{root}/", "$PWD/", "../"] {
         path = path.rsplit(start).next()?;
     }

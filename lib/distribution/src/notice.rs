@@ -28,7 +28,8 @@ pub enum UserNotice {
         "warning: the exclusions in runner.toml cannot be read, so other machines get those files too"
     )]
     UnreadableExclusions,
-    /// Git has failed, so tracked files that are hidden, private or match an ignore pattern are not sent.
+    /// Git has failed, so tracked files that are hidden, private or match an ignore pattern are not
+    /// sent.
     #[error(
         "warning: cannot tell which files git tracks ({0}), so other machines lack those that are hidden, private or match an ignore pattern\n\
          help: if tests read those, add them with --inputs"

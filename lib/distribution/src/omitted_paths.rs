@@ -1,4 +1,5 @@
-//! Tells the user which files were not sent to other machines, after a failure that a missing file could explain.
+//! Tells the user which files were not sent to other machines, after a failure that a missing file
+//! could explain.
 
 use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
@@ -12,7 +13,8 @@ use crate::outside_files::shown;
 use crate::personal::{PersonalKind, PersonalRule};
 use crate::relative_paths::{has_any_of, has_hidden_name, is_within, typed_children};
 
-/// The maximum number of omitted paths that a hint lists. An in-tree build can have hundreds of ignored files.
+/// The maximum number of omitted paths that a hint lists. An in-tree build can have hundreds of
+/// ignored files.
 const MAX_NAMED: usize = 8;
 
 /// The kinds of omitted paths, in the order in which tests are likely to need them.
@@ -44,7 +46,8 @@ impl OmittedKind {
 pub struct OmittedPaths {
     pub(crate) root: PathBuf,
     pub(crate) rule: PersonalRule,
-    /// The omitted paths, relative to the root. Some files below an omitted directory may still be sent.
+    /// The omitted paths, relative to the root. Some files below an omitted directory may still be
+    /// sent.
     pub(crate) rel_paths: BTreeSet<PathBuf>,
     /// For each platform, the root-relative paths that are sent.
     pub(crate) sent: Vec<Arc<HashSet<PathBuf>>>,
@@ -53,8 +56,9 @@ pub struct OmittedPaths {
 }
 
 impl OmittedPaths {
-    /// Returns the message that lists these paths, if there are any. It starts with the files that appear in
-    /// `output`, which is what the failed tests printed. May walk the omitted directories.
+    /// Returns the message that lists these paths, if there are any. It starts with the files that
+    /// appear in `output`, which is what the failed tests printed. May walk the omitted
+    /// directories.
     pub fn hint(&self, output: &str) -> Option<String> {
         let in_output = self.files_in(output);
         let mut ranked = BTreeSet::new();
@@ -69,9 +73,10 @@ impl OmittedPaths {
         let mut offered = Vec::new();
         for &(kind, rel_path) in ranked.iter().take(MAX_NAMED) {
             names.push(shown(rel_path));
-            // Users paste the suggested `inputs` line, so only suggest directories and the files that a failure
-            // mentions, and nothing hidden or private. Other files are more likely to be secret keys.
-            // If a failure mentions files, unrelated directories would only distract from them.
+            // Users paste the suggested `inputs` line, so only suggest directories and the files
+            // that a failure mentions, and nothing hidden or private. Other files are more likely
+            // to be secret keys. If a failure mentions files, unrelated directories would only
+            // distract from them.
             if kind <= OmittedKind::Directory
                 && (in_output.is_empty() || has_any_of(rel_path, &in_output))
                 && self.rule.personal_part(rel_path).is_none()
@@ -109,8 +114,8 @@ impl OmittedPaths {
             .then(|| format!("these paths were not sent to other machines: {names}{help}"))
     }
 
-    /// Returns the unsent files whose path appears in `output`. A file that is itself in `rel_paths`, rather than below
-    /// an omitted directory, also matches by its file name alone.
+    /// Returns the unsent files whose path appears in `output`. A file that is itself in
+    /// `rel_paths`, rather than below an omitted directory, also matches by its file name alone.
     fn files_in(&self, output: &str) -> BTreeSet<PathBuf> {
         let output = output.replace(&format!("{}/", self.root.display()), "");
         let words = output.split(|char: char| {

@@ -58,7 +58,8 @@ pub fn outside_files(
 
 /// Returns a notice that lists the [`outside_files`], except for system files.
 ///
-/// Several files in one directory are listed as that directory, since a build may have dozens of libraries.
+/// Several files in one directory are listed as that directory, since a build may have dozens of
+/// libraries.
 pub fn outside_notice(files: &BTreeSet<PathBuf>, project: &ProjectSettings) -> Option<UserNotice> {
     let mut by_dir = BTreeMap::<&Path, Vec<&Path>>::new();
     for path in files.iter().filter(|path| !is_system_path(path, project)) {

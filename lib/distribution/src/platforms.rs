@@ -16,8 +16,8 @@ pub struct PlatformContents {
     pub contents: ShipmentContents,
 }
 
-/// Merges the suites' contents into one set per architecture. Each item of `suites` is a suite's build index and its
-/// contents.
+/// Merges the suites' contents into one set per architecture. Each item of `suites` is a suite's
+/// build index and its contents.
 pub fn merge_by_platform<'a>(
     suites: impl Iterator<Item = (u32, &'a ShipmentContents)>,
 ) -> Vec<PlatformContents> {

@@ -1,8 +1,8 @@
-//! Decides from a run's settings whether other machines may receive the project, and whether discovered peers are
-//! used.
+//! Decides from a run's settings whether other machines may receive the project, and whether
+//! discovered peers are used.
 //!
-//! A peer whose libraries or locales differ from this machine's only runs the builds that this machine cannot run. A
-//! machine that lacks a required library altogether is never used.
+//! A peer whose libraries or locales differ from this machine's only runs the builds that this
+//! machine cannot run. A machine that lacks a required library altogether is never used.
 
 use crate::environment::PeerEnvironment;
 
@@ -39,8 +39,8 @@ pub enum PeerRequirement {
     Optional,
     /// Like `Optional`, but the user specified a home directory, which must contain an identity.
     OnHome,
-    /// The settings have `network = true`. This doesn't require peers, because the same settings are also used on
-    /// machines without a daemon, such as in CI.
+    /// The settings have `network = true`. This doesn't require peers, because the same settings
+    /// are also used on machines without a daemon, such as in CI.
     Configured,
     /// `--network` is on the command line, or some tests can only run on peers.
     Required,
@@ -67,13 +67,14 @@ pub struct PeerPolicy {
     pub requirement: PeerRequirement,
     /// What this machine can run.
     pub capacity: LocalCapacity,
-    /// Whether the user requested other machines or the run depends on them, as opposed to using peers that happen to
-    /// be available. This implies consent to sending them the project.
+    /// Whether the user requested other machines or the run depends on them, as opposed to using
+    /// peers that happen to be available. This implies consent to sending them the project.
     pub asks_for_machines: bool,
-    /// Whether other machines are contacted immediately, instead of only once the run turns out to be long.
+    /// Whether other machines are contacted immediately, instead of only once the run turns out to
+    /// be long.
     pub starts_at_once: bool,
-    /// Whether a peer may run all tests even if its system differs from this machine's. That is the case if the user
-    /// listed it with `--peer`, or if this machine can run no tests.
+    /// Whether a peer may run all tests even if its system differs from this machine's. That is the
+    /// case if the user listed it with `--peer`, or if this machine can run no tests.
     pub accepts_differences: bool,
 }
 
@@ -102,7 +103,8 @@ impl PeerPolicy {
 
     /// Returns the reason not to use the peers that the daemon has discovered, if there is one.
     ///
-    /// `needs_request` is whether any suite is distributed only because the user requested other machines.
+    /// `needs_request` is whether any suite is distributed only because the user requested other
+    /// machines.
     pub fn opt_out(self, variables: &PeerEnvironment, needs_request: bool) -> Option<PeerOptOut> {
         if !self.requirement.is_requested() {
             if self.capacity == LocalCapacity::NoSlots {
@@ -111,8 +113,8 @@ impl PeerPolicy {
             if let Some(name) = variables.local_only.first() {
                 return Some(PeerOptOut::LocalVariable(name.clone()));
             }
-            // The user only requested workers. All machines of a run get the same files, so discovered peers would
-            // receive the project without consent.
+            // The user only requested workers. All machines of a run get the same files, so
+            // discovered peers would receive the project without consent.
             if needs_request {
                 return Some(PeerOptOut::OnlyWorkersAsked);
             }
@@ -212,7 +214,8 @@ mod tests {
                 "consents at-once accepts OnlyWorkers",
             ),
             ("--ssh --local-jobs=0 --network", "consents at-once accepts"),
-            // `--network` uses peers despite a machine-specific variable, but not despite an unsent engine variable.
+            // `--network` uses peers despite a machine-specific variable, but not despite an unsent
+            // engine variable.
             ("LD_PRELOAD", r#"LocalVariable("LD_PRELOAD")"#),
             ("LD_PRELOAD --network", "consents"),
             ("MYJS_GC", r#"UnsentVariables(["MYJS_GC"])"#),

@@ -15,9 +15,10 @@
 //! - Is a script that contains the project's absolute path, outside `node_modules/.bin`. For
 //!   libtool, use `LD_LIBRARY_PATH=.libs runner --shell .libs/myjs`.
 //!
-//! **A single test runs locally** if it, its setup or its service starts one of the following programs. On peers, the
-//! program is replaced by a stub. A test that starts the stub is rerun locally, and its result on the peer is
-//! discarded. Without local slots, that's an infrastructure error.
+//! **A single test runs locally** if it, its setup or its service starts one of the following
+//! programs. On peers, the program is replaced by a stub. A test that starts the stub is rerun
+//! locally, and its result on the peer is discarded. Without local slots, that's an infrastructure
+//! error.
 //!
 //! - A program in the project that would load different libraries on the peer, or whose loader or
 //!   system libraries the peer lacks.
@@ -25,8 +26,8 @@
 //!   lacks its interpreter or a system library. Being in `PATH` doesn't send a program, so you may
 //!   need to add it to `inputs`.
 //!
-//! The following cases aren't detected. A test may then pass only because it uses the peer's own program or library,
-//! or because the peer lacks one:
+//! The following cases aren't detected. A test may then pass only because it uses the peer's own
+//! program or library, or because the peer lacks one:
 //!
 //! - Libraries that are opened with `dlopen`, or found through `$ORIGIN` in an omitted directory.
 //! - Programs that use musl, that a setup builds, or that Node's or V8's checkouts start by path.
@@ -40,7 +41,8 @@
 //! - A test that reads or copies a program, and gets its stub.
 //! - Valgrind only follows a stub with `--trace-children=yes`.
 //!
-//! If a test starts a stub with an empty environment, the peer's results for all later tests are discarded too.
+//! If a test starts a stub with an empty environment, the peer's results for all later tests are
+//! discarded too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

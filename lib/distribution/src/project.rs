@@ -14,7 +14,8 @@ pub struct ProjectSettings {
     pub root: PathBuf,
     /// Whether the user specified the root.
     pub is_root_named: bool,
-    /// Whether the user requested other machines, or the run depends on them; see [`PeerPolicy`](crate::PeerPolicy).
+    /// Whether the user requested other machines, or the run depends on them; see
+    /// [`PeerPolicy`](crate::PeerPolicy).
     pub asks_for_machines: bool,
     /// The value of `distribute` in `runner.toml`.
     pub distribute: Option<bool>,
@@ -22,8 +23,9 @@ pub struct ProjectSettings {
     pub included: Vec<PathBuf>,
     /// The exclusions in `inputs`.
     pub excluded: Vec<ExcludedPattern>,
-    /// Whether `runner.toml` cannot be parsed, and may contain exclusions that we don't know. `distribute = true` is
-    /// then not treated as consent, because whoever set it relied on those exclusions.
+    /// Whether `runner.toml` cannot be parsed, and may contain exclusions that we don't know.
+    /// `distribute = true` is then not treated as consent, because whoever set it relied on those
+    /// exclusions.
     pub has_unreadable_exclusions: bool,
     /// All paths that the settings name. The project may link to anything below them.
     pub named_paths: Vec<PathBuf>,
@@ -70,7 +72,8 @@ pub struct CandidateSuite {
 
 /// The facts that are costly to get, and that most decisions don't need.
 pub trait CheckoutQueries {
-    /// Returns the files in `dir` that git does not ignore, or `None` if no repository manages that directory.
+    /// Returns the files in `dir` that git does not ignore, or `None` if no repository manages that
+    /// directory.
     ///
     /// # Errors
     /// [`GitFailure`].

@@ -48,7 +48,8 @@ fn follow_first_link(root: &Path, path: &Path) -> Option<(PathBuf, PathBuf)> {
     Some((link.into(), normalize(&target.join(rest))))
 }
 
-/// Resolves a path, and returns it relative to the root, unless that is missing or outside the project.
+/// Resolves a path, and returns it relative to the root, unless that is missing or outside the
+/// project.
 pub fn real_rel_path(root: &Path, path: &Path) -> Option<PathBuf> {
     let real = root.join(path).real_path().ok()?;
     Some(real.strip_prefix(root).ok()?.into())
@@ -59,8 +60,8 @@ pub fn is_within(rel_path: &Path, rel_paths: &BTreeSet<PathBuf>) -> bool {
     rel_path.ancestors().any(|part| rel_paths.contains(part))
 }
 
-/// Whether sending the `named` paths also sends the file that `rel_path` resolves to. Sending a directory includes its
-/// symlinks, but not their targets.
+/// Whether sending the `named` paths also sends the file that `rel_path` resolves to. Sending a
+/// directory includes its symlinks, but not their targets.
 pub fn is_part_of(root: &Path, rel_path: &Path, named: &BTreeSet<PathBuf>) -> bool {
     is_within(rel_path, named)
         && !rel_path

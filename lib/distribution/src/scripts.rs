@@ -1,4 +1,5 @@
-//! Recognizes scripts, and detects those that contain the project's absolute path and so would break on peers.
+//! Recognizes scripts, and detects those that contain the project's absolute path and so would
+//! break on peers.
 
 use std::path::Path;
 

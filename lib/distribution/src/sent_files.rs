@@ -40,9 +40,11 @@ pub struct FileWalk<'a> {
 }
 
 impl FileWalk<'_> {
-    /// Adds the entries at and below `start` whose status is at least `lowest`, apart from the `skipped` ones.
+    /// Adds the entries at and below `start` whose status is at least `lowest`, apart from the
+    /// `skipped` ones.
     ///
-    /// No directory below `start` is walked twice, so callers must add paths in ascending order of `lowest`.
+    /// No directory below `start` is walked twice, so callers must add paths in ascending order of
+    /// `lowest`.
     pub fn add(&mut self, start: &Path, lowest: GitStatus, skipped: &BTreeSet<PathBuf>) {
         let path = self.root.join(start);
         let found = match self.linked.contains(start) {

@@ -1,13 +1,13 @@
 //! Selects the files and libraries for the suites that run on peers.
 //!
-//! A packaged engine may be a small program that loads a system library, which isn't sent. To detect a different
-//! library on a peer, the `--version` output of a native `--shell` is compared between the machines, as for a wrapper
-//! script. This requires that, locally, `--version` exits with code 0 and prints the same text on two calls, without
-//! the engine's own path.
+//! A packaged engine may be a small program that loads a system library, which isn't sent. To
+//! detect a different library on a peer, the `--version` output of a native `--shell` is compared
+//! between the machines, as for a wrapper script. This requires that, locally, `--version` exits
+//! with code 0 and prints the same text on two calls, without the engine's own path.
 //!
-//! A command's program is also compared by `--version` if its `PATH` directory is outside both the project and the system,
-//! because a version manager's shim may start another version on a peer. `jsc` has no `--version`, so only the file
-//! name of its library is compared.
+//! A command's program is also compared by `--version` if its `PATH` directory is outside both the
+//! project and the system, because a version manager's shim may start another version on a peer.
+//! `jsc` has no `--version`, so only the file name of its library is compared.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -40,8 +40,8 @@ pub struct RunShipments {
     pub shipments: Vec<Shipment>,
     /// The paths that are not sent.
     pub omitted: OmittedPaths,
-    /// The relative paths of the sent files that git ignores. A wholly ignored directory stands for its
-    /// files.
+    /// The relative paths of the sent files that git ignores. A wholly ignored directory stands for
+    /// its files.
     pub sent_although_ignored: BTreeSet<PathBuf>,
     /// The untracked files and directories that would be sent if they weren't hidden or private.
     pub withheld: BTreeSet<PathBuf>,
@@ -64,7 +64,8 @@ pub struct Shipment {
 }
 
 impl DistributionPlan {
-    /// Selects the files of the suites that run on peers, as they are now. This may walk the whole project.
+    /// Selects the files of the suites that run on peers, as they are now. This may walk the whole
+    /// project.
     ///
     /// # Errors
     /// [`DistributionError`].
@@ -136,8 +137,8 @@ impl DistributionPlan {
 struct SentLibraries {
     /// Those in the directory that all programs search.
     common: Vec<MappedPath>,
-    /// The rule that finds the libraries of the other programs. It needs a walk of the project, so the scan applies
-    /// it.
+    /// The rule that finds the libraries of the other programs. It needs a walk of the project, so
+    /// the scan applies it.
     private: Option<Arc<dyn ProgramNeedsRule>>,
 }
 
@@ -266,10 +267,12 @@ fn selection(
             });
         }
     }
-    // Programs in one directory share their libraries, which may be large, so remove the duplicates.
+    // Programs in one directory share their libraries, which may be large, so remove the
+    // duplicates.
     placed.sort();
     placed.dedup();
-    // Admit the ancestors of each chosen path, since the scan may pass through a directory that is otherwise omitted.
+    // Admit the ancestors of each chosen path, since the scan may pass through a directory that is
+    // otherwise omitted.
     for rel_path in &chosen {
         files.extend(rel_path.ancestors().skip(1).map(PathBuf::from));
     }

@@ -10,21 +10,24 @@ pub struct BuildHistory {
     pub path: PathBuf,
     /// The build's configurations in that file.
     pub configurations: ConfigurationNames,
-    /// The label that a run of several builds appends to this build's test IDs, as in `s/a (stress, x64.debug)`. The
-    /// history stores the IDs without the label, so that a run of this build alone finds them.
+    /// The label that a run of several builds appends to this build's test IDs, as in
+    /// `s/a (stress, x64.debug)`. The history stores the IDs without the label, so that a run of
+    /// this build alone finds them.
     pub label: Option<String>,
-    /// The stored IDs of the run's tests, if there are at most [`MAX_LOOKUPS`](crate::MAX_LOOKUPS). The run
-    /// then reads only their results.
+    /// The stored IDs of the run's tests, if there are at most [`MAX_LOOKUPS`](crate::MAX_LOOKUPS).
+    /// The run then reads only their results.
     pub selected_ids: Option<Vec<String>>,
 }
 
 impl BuildHistory {
-    /// Restricts reading to the results of these tests. `ids` are the run's IDs, which include the build's label.
+    /// Restricts reading to the results of these tests. `ids` are the run's IDs, which include the
+    /// build's label.
     pub fn select(&mut self, ids: &[String]) {
         self.selected_ids = Some(ids.iter().filter_map(|id| self.stored_id(id)).collect());
     }
 
-    /// Removes this build's label from a test's ID. Returns `None` if the test belongs to another build.
+    /// Removes this build's label from a test's ID. Returns `None` if the test belongs to another
+    /// build.
     pub fn stored_id(&self, id: &str) -> Option<String> {
         match &self.label {
             Some(label) => Some(format!("{})", id.strip_suffix(&format!(", {label})"))?)),
@@ -35,7 +38,8 @@ impl BuildHistory {
     /// Removes this build's label from a test's variation, which is how the history stores it.
     pub(crate) fn stored_variation(&self, variation: &str) -> String {
         match &self.label {
-            // If the run has only one variant, the test's name omits it and contains just the label.
+            // If the run has only one variant, the test's name omits it and contains just the
+            // label.
             Some(label) if variation == label => "default".into(),
             Some(label) => variation.trim_suffix(&format!(", {label}")).into(),
             None => variation.into(),

@@ -365,7 +365,8 @@ impl Header {
     }
 }
 
-/// Checks that a run could save its results in an existing history file, without modifying the file.
+/// Checks that a run could save its results in an existing history file, without modifying the
+/// file.
 ///
 /// # Errors
 /// [`DatabaseError`] if the file or its directory is read-only, or the file stays locked.
@@ -373,7 +374,8 @@ pub fn check_writable(path: &Path) -> Result<(), DatabaseError> {
     let Some(database) = Database::open_existing(path)? else {
         return Ok(());
     };
-    // Make a change and roll it back: only a change creates a journal, which tests that the directory is writable.
+    // Make a change and roll it back: only a change creates a journal, which tests that the
+    // directory is writable.
     database.with_connection(|connection| {
         connection.execute_batch("BEGIN IMMEDIATE; INSERT INTO upkeep VALUES (0); ROLLBACK")
     })

@@ -46,7 +46,8 @@ pub(crate) fn among_tests(ids: Option<&[String]>) -> String {
 pub(crate) struct HistoryDb {
     database: Database,
     configurations: ConfigurationNames,
-    /// The current run, or `None` for a rerun. Each write records it as the file's last ordinary run.
+    /// The current run, or `None` for a rerun. Each write records it as the file's last ordinary
+    /// run.
     pub run: Option<OrdinaryRun>,
 }
 
@@ -76,10 +77,11 @@ impl HistoryDb {
         }
     }
 
-    /// Returns the last result of each test that the run needs for `build`, keyed by the test's ID in the run.
+    /// Returns the last result of each test that the run needs for `build`, keyed by the test's ID
+    /// in the run.
     ///
-    /// Stops early with partial results once `should_continue` returns false, because reading half a million tests
-    /// takes a while.
+    /// Stops early with partial results once `should_continue` returns false, because reading half
+    /// a million tests takes a while.
     pub fn last_results(
         &self,
         build: &BuildHistory,
@@ -206,7 +208,8 @@ impl HistoryDb {
                     }
                     let after = TestRecord::after(before, verdict, now);
                     let failure = verdict.failure.as_ref();
-                    // If a test fails again in a rerun, the failure is still attributed to the original run.
+                    // If a test fails again in a rerun, the failure is still attributed to the
+                    // original run.
                     let red_run = match failure {
                         Some(failure) if failure.is_red => this_run.or(earlier_run.flatten()),
                         _ => None,

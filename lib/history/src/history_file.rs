@@ -20,7 +20,8 @@ const MAX_WAITING: usize = 100_000;
 pub(crate) struct HistoryFile {
     build: BuildHistory,
     run: Option<OrdinaryRun>,
-    /// Whether a write is needed. Even without verdicts, the file must record that the run happened.
+    /// Whether a write is needed. Even without verdicts, the file must record that the run
+    /// happened.
     is_due: bool,
     db: Option<HistoryDb>,
     waiting: Vec<NewVerdict>,
@@ -128,7 +129,8 @@ impl HistoryFile {
         }
     }
 
-    /// Writes the verdicts in `batch` that belong to this build, or buffers them while the file is locked.
+    /// Writes the verdicts in `batch` that belong to this build, or buffers them while the file is
+    /// locked.
     pub fn record(&mut self, batch: &[NewVerdict]) {
         if self.given_up {
             return;

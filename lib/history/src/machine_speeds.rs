@@ -1,19 +1,20 @@
 //! Estimates how much slower or faster each peer is than this machine.
 //!
-//! The history stores durations scaled to this machine's speed. Otherwise, a test whose duration was recorded on a
-//! fast peer would seem to hang on a slow one.
+//! The history stores durations scaled to this machine's speed. Otherwise, a test whose duration
+//! was recorded on a fast peer would seem to hang on a slow one.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use flotilla_messages::ExecutionPlace;
 
-/// The number of recent results kept per machine. Older ones are dropped, because a machine's speed changes, as when
-/// its owner starts a build.
+/// The number of recent results kept per machine. Older ones are dropped, because a machine's speed
+/// changes, as when its owner starts a build.
 const MAX_SAMPLES: usize = 256;
 /// The number of results that each machine needs for a comparison.
 const MIN_SAMPLES: usize = 4;
-/// The number of results per machine that gives a good enough estimate, so that callers stop waiting for more.
+/// The number of results per machine that gives a good enough estimate, so that callers stop
+/// waiting for more.
 const ENOUGH_SAMPLES: usize = 32;
 /// Machines whose speeds differ by less than this factor are treated as equal.
 const MIN_FACTOR: f64 = 1.25;
@@ -58,7 +59,8 @@ impl MachineSpeeds {
         peers.any(|peer| count(peer).min(count(&ExecutionPlace::Local)) < ENOUGH_SAMPLES)
     }
 
-    /// Returns the ratio of each peer's test durations to this machine's, for the peers that clearly differ.
+    /// Returns the ratio of each peer's test durations to this machine's, for the peers that
+    /// clearly differ.
     pub fn slowdowns(&self) -> BTreeMap<&ExecutionPlace, f64> {
         let peers = self.0.keys().filter(|place| place.peer().is_some());
         peers
@@ -68,7 +70,8 @@ impl MachineSpeeds {
 
     fn slowdown(&self, peer: &ExecutionPlace) -> Option<f64> {
         let (there, here) = (self.0.get(peer)?, self.0.get(&ExecutionPlace::Local)?);
-        // Only compare suites that the peer has run, since a local-only suite may have much longer or shorter tests.
+        // Only compare suites that the peer has run, since a local-only suite may have much longer
+        // or shorter tests.
         let shared = BTreeSet::from_iter(there.iter().map(|sample| sample.suite));
         let compare = |value: fn(&Sample) -> Option<f64>| {
             let [there, here] = [there, here].map(|samples| {
@@ -79,8 +82,8 @@ impl MachineSpeeds {
             });
             there.zip(here)
         };
-        // Compare each duration relative to the test's recorded one, which cancels out differences between tests.
-        // Without recorded durations, assume that both machines ran similar tests.
+        // Compare each duration relative to the test's recorded one, which cancels out differences
+        // between tests. Without recorded durations, assume that both machines ran similar tests.
         let (there, here) = compare(|sample| Some(sample.measured - sample.recorded?))
             .or_else(|| compare(|sample| sample.recorded.is_none().then_some(sample.measured)))?;
         let difference = there.mean - here.mean;
@@ -98,7 +101,8 @@ struct Estimate {
 }
 
 impl Estimate {
-    /// Averages the middle half of these logarithms, so that a few long tests don't make their machine seem slow.
+    /// Averages the middle half of these logarithms, so that a few long tests don't make their
+    /// machine seem slow.
     fn of(mut values: Vec<f64>) -> Option<Self> {
         let count = values.len();
         values.sort_by(f64::total_cmp);

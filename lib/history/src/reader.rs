@@ -77,8 +77,8 @@ impl HistoryReader {
         })
     }
 
-    /// Returns the IDs that `wanted` accepts, in any configuration, or `None` if there are more than
-    /// [`MAX_LOOKUPS`]. This is much quicker than reading the tests' results.
+    /// Returns the IDs that `wanted` accepts, in any configuration, or `None` if there are more
+    /// than [`MAX_LOOKUPS`]. This is much quicker than reading the tests' results.
     ///
     /// # Errors
     /// [`DatabaseError`] if the file cannot be read.
@@ -103,8 +103,8 @@ impl HistoryReader {
         })
     }
 
-    /// Returns the tests of this configuration that `wanted` accepts, in no particular order. With `ids`,
-    /// only those tests are read.
+    /// Returns the tests of this configuration that `wanted` accepts, in no particular order. With
+    /// `ids`, only those tests are read.
     ///
     /// # Errors
     /// [`DatabaseError`] if the file cannot be read.
@@ -136,8 +136,8 @@ impl HistoryReader {
         })
     }
 
-    /// Returns the tests of this configuration that `--rerun-failed` should run. A test appears twice if it failed and
-    /// a later run stopped before reaching it.
+    /// Returns the tests of this configuration that `--rerun-failed` should run. A test appears
+    /// twice if it failed and a later run stopped before reaching it.
     ///
     /// # Errors
     /// [`DatabaseError`] if the file cannot be read.

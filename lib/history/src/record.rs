@@ -33,14 +33,14 @@ pub(crate) struct Failure {
     pub is_red: bool,
 }
 
-/// A run that failures are attributed to: one without `--rerun-failed`, or a rerun that has adopted the failures of
-/// such a run.
+/// A run that failures are attributed to: one without `--rerun-failed`, or a rerun that has adopted
+/// the failures of such a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OrdinaryRun {
     /// The run's start in nanoseconds since 1970, which orders the runs of different history files.
     pub id: i64,
-    /// The command that reruns this run's failures. It is printed but never executed, since the history may come from
-    /// an untrusted cache.
+    /// The command that reruns this run's failures. It is printed but never executed, since the
+    /// history may come from an untrusted cache.
     pub command: String,
     /// The working directory for `command`.
     pub dir: String,

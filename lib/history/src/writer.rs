@@ -22,7 +22,8 @@ use crate::record::{Failure, NewVerdict, OrdinaryRun, UnrunTest};
 const BATCH_SIZE: usize = 1024;
 /// How long a verdict may wait before its batch is sent anyway.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(3);
-/// How long a batch without failures may be delayed to collect enough results to estimate the peers' speeds.
+/// How long a batch without failures may be delayed to collect enough results to estimate the
+/// peers' speeds.
 const MAX_WAIT_FOR_SPEEDS: Duration = Duration::from_secs(30);
 /// How long to wait for the history thread's notices if no test ran.
 #[cfg(not(test))]
@@ -181,7 +182,8 @@ impl VerdictRecorder {
         self
     }
 
-    /// Adds the report's duration to the speed estimates. Call this before pushing its verdict onto `batch`.
+    /// Adds the report's duration to the speed estimates. Call this before pushing its verdict onto
+    /// `batch`.
     fn add_duration(&mut self, report: &TestReport) {
         // A timeout takes equally long on every machine, so it says nothing about speed.
         if report.output.is_none() || report.outcome == Outcome::Timeout {
@@ -200,7 +202,8 @@ impl VerdictRecorder {
     /// Whether the batch should be sent. `now` is relative to the start of the run.
     fn is_batch_due(&self, now: Duration) -> bool {
         let waited = self.since.map_or_default(|since| now.saturating_sub(since));
-        // Don't delay failures for the speed estimates: a rerun needs them even if this run is killed.
+        // Don't delay failures for the speed estimates: a rerun needs them even if this run is
+        // killed.
         waited >= FLUSH_INTERVAL
             && (waited >= MAX_WAIT_FOR_SPEEDS
                 || self.timed_on_peers.is_empty()
@@ -226,7 +229,8 @@ impl VerdictRecorder {
 
 impl Reporter for VerdictRecorder {
     fn event(&mut self, event: &Event) {
-        // Any finished test makes this run the history's last run, even if its verdict isn't stored.
+        // Any finished test makes this run the history's last run, even if its verdict isn't
+        // stored.
         if let EventKind::Finished(_) = event.kind {
             self.has_recorded.store(true, Ordering::Relaxed);
         }

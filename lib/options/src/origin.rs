@@ -29,7 +29,8 @@ impl Origin {
     /// Describes a setting of this origin for a message, such as `--outdir asan`.
     pub fn describe(self, key: OptionKey, value: impl fmt::Display) -> String {
         let place = match self {
-            // `Default` is shown as a flag too: such a value is derived from another option, like `--arch-and-mode`.
+            // `Default` is shown as a flag too: such a value is derived from another option, like
+            // `--arch-and-mode`.
             Self::Default | Self::CommandLine => return format!("--{key} {value}"),
             Self::Environment => return format!("{}={value}", variable_name(&key.to_string())),
             Self::UserFile => "in your own runner.toml",
@@ -139,7 +140,8 @@ impl Origins {
         options.any(|(option, _)| option.rule.chooses_build)
     }
 
-    /// Returns all values of an option, lowest precedence first. Lists are flattened into their elements.
+    /// Returns all values of an option, lowest precedence first. Lists are flattened into their
+    /// elements.
     pub fn values(&self, key: OptionKey) -> impl Iterator<Item = SourcedValue<&Value>> {
         self.settings(key)
             .flat_map(|SourcedValue { value, origin }| {
@@ -149,8 +151,8 @@ impl Origins {
             })
     }
 
-    /// Returns the keys that `origin` sets and no other source overrides. Omits keys whose value is `false` or an
-    /// empty list.
+    /// Returns the keys that `origin` sets and no other source overrides. Omits keys whose value is
+    /// `false` or an empty list.
     pub fn keys_from(&self, origin: Origin) -> Vec<String> {
         let values = self.0.get(&origin).cloned().unwrap_or_default();
         let strongest = values.only(|option| {

@@ -42,8 +42,8 @@ impl RunHistory {
     /// Starts loading the history in the background. Returns `None` if there is nowhere to store
     /// it, or if its thread cannot be spawned. `rerun` is what `--rerun-failed` has selected.
     ///
-    /// For a small selection, only the results of the selected tests are loaded. The selection must therefore
-    /// be final, unless it [includes a whole suite](BuildMatrix::has_whole_suite).
+    /// For a small selection, only the results of the selected tests are loaded. The selection must
+    /// therefore be final, unless it [includes a whole suite](BuildMatrix::has_whole_suite).
     pub fn open(
         build_matrix: &BuildMatrix,
         request: &RunRequest,
@@ -229,8 +229,8 @@ pub fn build_histories(
         .collect()
 }
 
-/// Returns the location of the history at [`file_path`]. For several builds, that is a file in their parent
-/// directory, which only contains results if it was written in history format 1 or 2.
+/// Returns the location of the history at [`file_path`]. For several builds, that is a file in
+/// their parent directory, which only contains results if it was written in history format 1 or 2.
 pub fn joint_history(
     descriptions: &[TreeDescription],
     request: &RunRequest,
@@ -242,10 +242,10 @@ pub fn joint_history(
     })
 }
 
-/// Returns the path of the history file. It is in the build directory, because results from one build do not
-/// apply to another. For a run of several builds, the path is in their parent directory, and the run's record
-/// is stored beside it. A tree without a build is never written to, so its history is in the user's cache
-/// directory.
+/// Returns the path of the history file. It is in the build directory, because results from one
+/// build do not apply to another. For a run of several builds, the path is in their parent
+/// directory, and the run's record is stored beside it. A tree without a build is never written to,
+/// so its history is in the user's cache directory.
 pub fn file_path(descriptions: &[TreeDescription], request: &RunRequest) -> Option<PathBuf> {
     let build = match descriptions {
         [one] => one.build_dir.as_deref(),

@@ -1,7 +1,8 @@
-//! Builds the reports that need a whole run and an earlier one: the HTML page and the comparison in Markdown.
+//! Builds the reports that need a whole run and an earlier one: the HTML page and the comparison in
+//! Markdown.
 //!
-//! A full record of test262 takes seconds to parse. To avoid parsing the current run twice, the caller forwards the
-//! events that it already reads, while another thread reads the earlier run.
+//! A full record of test262 takes seconds to parse. To avoid parsing the current run twice, the
+//! caller forwards the events that it already reads, while another thread reads the earlier run.
 
 use std::panic::resume_unwind;
 use std::thread::{self, JoinHandle};

@@ -44,8 +44,8 @@ impl Loader for ModuleLoader {
             host::throw(ctx, &format!("Error reading module from {name}: {error}"))
         })?;
         let kind = attributes.map(|all| all.get_type()).transpose()?.flatten();
-        // The value is part of the source. `import.meta` can't carry it, because the engine shares that object
-        // among all modules of one file.
+        // The value is part of the source. `import.meta` can't carry it, because the engine shares
+        // that object among all modules of one file.
         let value = match kind.as_deref() {
             None => return declare(ctx, name, host::text(bytes)),
             Some("json") => {

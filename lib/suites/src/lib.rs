@@ -27,9 +27,9 @@
 //! checkout (`wpt`), and suites that are described by a `suite.toml` ([`custom`]).
 //!
 //! `interface` has the traits that these five kinds of suites implement, and `listing` turns any of them
-//! into test cases. `build` decides which programs the tests run. The kinds of suites use `files`, which
-//! finds tests on disk, [`expectations`], which reads status files, [`syntax`], which contains the parsers,
-//! and `common`, which contains the shared options and errors.
+//! into test cases. `build` decides which programs the tests run. The kinds of suites use `files`,
+//! which finds tests on disk, [`expectations`], which reads status files, [`syntax`], which
+//! contains the parsers, and `common`, which contains the shared options and errors.
 
 mod build;
 mod common;

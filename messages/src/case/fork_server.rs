@@ -1,9 +1,10 @@
-//! The protocol of the fork server in V8's unit tests (V8 15.7 `test/unittests/run-all-unittests.cc`).
+//! The protocol of the fork server in V8's unit tests (V8 15.7
+//! `test/unittests/run-all-unittests.cc`).
 //!
-//! Started with `--fork-server`, the program reads one GoogleTest filter per line from stdin. It runs
-//! each in a fork of itself, and then prints `RES CODE STDOUT_BYTES STDERR_BYTES`, a line break, and the
-//! fork's two outputs. A negative CODE is a signal. If its input ends, the server kills its fork and
-//! exits.
+//! Started with `--fork-server`, the program reads one GoogleTest filter per line from stdin. It
+//! runs each in a fork of itself, and then prints `RES CODE STDOUT_BYTES STDERR_BYTES`, a line
+//! break, and the fork's two outputs. A negative CODE is a signal. If its input ends, the server
+//! kills its fork and exits.
 
 use std::ops::Range;
 
@@ -25,8 +26,8 @@ pub struct ForkRequest<'a> {
 }
 
 impl<'a> ForkRequest<'a> {
-    /// Splits a test's command into the server's arguments and the filter. Returns `None` if the test
-    /// needs its own process, according to the rules in V8's `command.py`.
+    /// Splits a test's command into the server's arguments and the filter. Returns `None` if the
+    /// test needs its own process, according to the rules in V8's `command.py`.
     pub fn of(case: &'a TestCase) -> Option<Self> {
         if !case.has_fork_server || !case.prefix.is_empty() {
             return None;
@@ -67,8 +68,8 @@ impl ForkResponse {
     /// Parses what a server has printed since a request. Returns `None` if more is to come.
     ///
     /// # Errors
-    /// [`PersistentProcessError::WrongResponse`] if `printed` is neither a single response nor a prefix
-    /// of one, or if the response announces more than `max_output` bytes.
+    /// [`PersistentProcessError::WrongResponse`] if `printed` is neither a single response nor a
+    /// prefix of one, or if the response announces more than `max_output` bytes.
     pub fn parse(
         printed: &[u8],
         max_output: usize,

@@ -730,8 +730,8 @@ pub enum ExecutorValue {
     SlotNumber,
     /// An empty directory outside the tree, which no other running test uses.
     Directory,
-    /// Like [`Self::Directory`], but a separate directory for temporary files. Peers reject a test that
-    /// sets `TMPDIR` to anything else.
+    /// Like [`Self::Directory`], but a separate directory for temporary files. Peers reject a test
+    /// that sets `TMPDIR` to anything else.
     TempDir,
 }
 

@@ -5,12 +5,13 @@
 //! the answer `Flotilla:Done:NUMBER:CODE` to stdout. CODE is the exit code that the test would have
 //! produced in a separate process. See `docs/reference/warm-engines.md` for the specification.
 //!
-//! A timeout in a warm engine is only treated as a hang if the test runs at least four times as fast in
-//! a new process. Otherwise the test may just be slow.
+//! A timeout in a warm engine is only treated as a hang if the test runs at least four times as
+//! fast in a new process. Otherwise the test may just be slow.
 //!
-//! The remaining engines are shut down after the last test, and their exit is checked for problems such
-//! as leaks. That check is skipped if the run stops early. A draining peer shuts its engines down
-//! before it leaves. If a peer is lost instead, `runner` reports that its engines weren't checked.
+//! The remaining engines are shut down after the last test, and their exit is checked for problems
+//! such as leaks. That check is skipped if the run stops early. A draining peer shuts its engines
+//! down before it leaves. If a peer is lost instead, `runner` reports that its engines weren't
+//! checked.
 
 use std::num::NonZeroU32;
 
@@ -86,7 +87,8 @@ impl PersistentProcessError {
 /// the answer is incomplete.
 ///
 /// # Errors
-/// [`PersistentProcessError::WrongAnswer`] if the answer is for a different test, or if anything follows it.
+/// [`PersistentProcessError::WrongAnswer`] if the answer is for a different test, or if anything
+/// follows it.
 pub fn parse_answer(
     stdout: &[u8],
     number: u32,

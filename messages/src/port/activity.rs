@@ -110,8 +110,8 @@ pub struct RunProgress {
     pub unexpected: u64,
     /// The run's tests on its own machine.
     pub here: TestTally,
-    /// The part of `here` that had finished when the run connected to this daemon. The daemon doesn't add those
-    /// tests to its own totals, since an earlier daemon may have counted them.
+    /// The part of `here` that had finished when the run connected to this daemon. The daemon
+    /// doesn't add those tests to its own totals, since an earlier daemon may have counted them.
     pub before_link: TestTally,
 }
 
@@ -185,7 +185,8 @@ impl TestTally {
 }
 
 impl RunDescription {
-    /// Creates the description of a run of `suites` in the tree at `root`. Both arguments may be untrusted.
+    /// Creates the description of a run of `suites` in the tree at `root`. Both arguments may be
+    /// untrusted.
     pub fn of_suites<'a>(root: &str, suites: impl IntoIterator<Item = &'a str>) -> Self {
         Self::new(root, &Vec::from_iter(suites).join(", "))
     }

@@ -122,7 +122,8 @@ fn a_link_follows_a_failure_that_became_known_or_was_skipped() {
     let (tree, mut browser) = two_failures();
     let browser = &mut browser;
     browser.click("#row-2");
-    // If `m` and `n` fail, the linked view of failures still exists. If they pass, the page has no such view.
+    // If `m` and `n` fail, the linked view of failures still exists. If they pass, the page has no
+    // such view.
     for (others, status, verdict) in [
         ("false", "FAIL", "XFAIL"),
         ("true", "FAIL", "XFAIL"),

@@ -210,7 +210,8 @@ fn only_main_parses_a_command_line() {
         uses(
             &["actors/run", "bin/runner", "lib/plan"],
             &words,
-            // `values.rs` is exempt because it passes a setting's value through its option's parser.
+            // `values.rs` is exempt because it passes a setting's value through its option's
+            // parser.
             &["bin/runner/mod.rs", "bin/runner/config/values.rs"]
         ),
         [""; 0]

@@ -1,4 +1,5 @@
-//! Runs tests for which V8's upstream runner would use a fork server. `fork_server.py` stands in for the test binary.
+//! Runs tests for which V8's upstream runner would use a fork server. `fork_server.py` stands in
+//! for the test binary.
 
 use std::fs;
 
@@ -129,7 +130,8 @@ fn a_failure_that_only_the_server_reports_is_flaky() {
         1,
         &["1 flaky", "ran server", "in the fork server"],
     );
-    // A rerun restores the failure's seed, but must still use the fork server, or it would hide the failure.
+    // A rerun restores the failure's seed, but must still use the fork server, or it would hide the
+    // failure.
     let ran = tree.run(&["mjsunit", "--flaky=fail", "--rerun-failed"]);
     assert_output(&ran, 1, &["1 flaky"]);
 }

@@ -1,9 +1,10 @@
-//! Checks that correctly configured projects pass without warnings, and use their peers. Any new warning, and any new
-//! rule that keeps tests or files on this machine, must pass these tests.
+//! Checks that correctly configured projects pass without warnings, and use their peers. Any new
+//! warning, and any new rule that keeps tests or files on this machine, must pass these tests.
 //!
-//! Each of the [`projects`] has the stray files and environment variables that everyday development leaves behind. A
-//! run with a discovered peer must have the same verdicts as a local run, leave the checkout clean, and send no
-//! private files. Each everyday command must have the right exit code, and print only [the usual lines](USUAL_LINES).
+//! Each of the [`projects`] has the stray files and environment variables that everyday development
+//! leaves behind. A run with a discovered peer must have the same verdicts as a local run, leave
+//! the checkout clean, and send no private files. Each everyday command must have the right exit
+//! code, and print only [the usual lines](USUAL_LINES).
 
 mod projects;
 
@@ -31,7 +32,8 @@ const VARIABLES: [(&str, &str); 6] = [
     ("GITHUB_TOKEN", PRIVATE),
 ];
 
-/// Patterns for every line that a passing run may print: its header, progress, machines and summary.
+/// Patterns for every line that a passing run may print: its header, progress, machines and
+/// summary.
 const USUAL_LINES: [&str; 10] = [
     r"Rerunning 1 test that failed .*",
     r"Restored from the failures: --random-seed=-?\d+",
@@ -45,7 +47,8 @@ const USUAL_LINES: [&str; 10] = [
     r"\d+ tests?: \d+ passed.* s\)",
 ];
 
-/// Patterns for the extra lines of a failing test: its block, whose details are indented, and how to rerun it.
+/// Patterns for the extra lines of a failing test: its block, whose details are indented, and how
+/// to rerun it.
 const FAILURE_LINES: [&str; 6] = [
     "FAIL .*",
     r"(\S+: )?error: .*",
@@ -59,7 +62,8 @@ const FAILURE_LINES: [&str; 6] = [
 const LINKED_BUILD: &str = "other machines get files from outside the checkout: [^,]*";
 
 struct HealthyProject {
-    /// A shell script that creates the project in an empty repository. It can use the functions of `prelude.sh`.
+    /// A shell script that creates the project in an empty repository. It can use the functions of
+    /// `prelude.sh`.
     script: &'static str,
     /// Where the developer works, relative to that repository.
     dir: &'static str,
@@ -103,7 +107,8 @@ impl<'a> Workplace<'a> {
         workplace
     }
 
-    /// Runs a script in the developer's working directory, or in the fixture's root if that doesn't exist yet.
+    /// Runs a script in the developer's working directory, or in the fixture's root if that doesn't
+    /// exist yet.
     fn shell(&self, script: &str) {
         let mut shell = self.command("sh");
         if !self.dir().exists() {
@@ -176,7 +181,8 @@ impl<'a> Workplace<'a> {
     }
 }
 
-/// Asserts that a command has this exit code and summary, and prints only [`USUAL_LINES`] and `more_lines`.
+/// Asserts that a command has this exit code and summary, and prints only [`USUAL_LINES`] and
+/// `more_lines`.
 #[track_caller]
 fn assert_quiet(ran: &Ran, code: i32, summary: &str, more_lines: &[&str]) {
     assert_output(ran, code, &[summary]);

@@ -14,29 +14,33 @@
 //!
 //! # Rules and limits
 //!
-//! The *owner* starts runs on this machine, and *guests* are runs from other machines. A peer is *full*
-//! if its owner has reserved all of its slots. A *repeat* runs a failed test again on the same peer, as
-//! part of a cross-check.
+//! The *owner* starts runs on this machine, and *guests* are runs from other machines. A peer is
+//! *full* if its owner has reserved all of its slots. A *repeat* runs a failed test again on the
+//! same peer, as part of a cross-check.
 //!
-//! - **An owner's run reserves the slots that it can use.** It reserves `-j` slots until all tests are listed, and
-//!   then one per running or queued local test, up to `-j`. Guests share the remaining slots, if any. A guest that
-//!   has local slots of its own doesn't send its files to a full peer until that peer has a free slot.
-//! - **Repeats share one extra slot per machine.** Only the peer that reported a failure can repeat the test, so
-//!   without the extra slot, a guest would wait for the owner's whole run. Repeats still obey HEAVY limits, groups
-//!   and draining. A retry that can only run on full peers also uses the extra slot.
-//! - **The owner's HEAVY tests don't wait for guests' HEAVY tests**, but guests' HEAVY tests wait for
-//!   the owner's. An owner's HEAVY test may therefore start while a guest's is running. If memory runs
-//!   out, the kernel kills the guest's test first.
-//! - A run with `--local-jobs 0` waits while all peers are full. If only full peers could cross-check a
-//!   failure, the failure is accepted unchecked, and the run prints a notice. A failure from a peer
-//!   that has not passed any test still waits for its check.
-//! - A full peer runs one repeat at a time. If many of a guest's tests have failed only on that peer
-//!   when its owner starts a run, each test delays the guest by up to two repeats. This exceeds the
-//!   overhead limit in docs/design/cross-checks.md.
-//! - A repeat may also wait for other guests' repeats, or for another suite's setup on the peer. A HEAVY repeat
-//!   waits for a gap between the owner's HEAVY tests, which may never come if the owner has two runs.
+//! - **An owner's run reserves the slots that it can use.** It reserves `-j` slots until all tests
+//!   are listed, and then one per running or queued local test, up to `-j`. Guests share the
+//!   remaining slots, if any. A guest that has local slots of its own doesn't send its files to a
+//!   full peer until that peer has a free slot.
+//! - **Repeats share one extra slot per machine.** Only the peer that reported a failure can repeat
+//!   the test, so without the extra slot, a guest would wait for the owner's whole run. Repeats
+//!   still obey HEAVY limits, groups and draining. A retry that can only run on full peers also
+//!   uses the extra slot.
+//! - **The owner's HEAVY tests don't wait for guests' HEAVY tests**, but guests' HEAVY tests wait
+//!   for the owner's. An owner's HEAVY test may therefore start while a guest's is running. If
+//!   memory runs out, the kernel kills the guest's test first.
+//! - A run with `--local-jobs 0` waits while all peers are full. If only full peers could
+//!   cross-check a failure, the failure is accepted unchecked, and the run prints a notice. A
+//!   failure from a peer that has not passed any test still waits for its check.
+//! - A full peer runs one repeat at a time. If many of a guest's tests have failed only on that
+//!   peer when its owner starts a run, each test delays the guest by up to two repeats. This
+//!   exceeds the overhead limit in docs/design/cross-checks.md.
+//! - A repeat may also wait for other guests' repeats, or for another suite's setup on the peer. A
+//!   HEAVY repeat waits for a gap between the owner's HEAVY tests, which may never come if the
+//!   owner has two runs.
 //! - A run that is suspended for more than about ten seconds permanently loses its reserved slots.
-//! - If guests have no network namespaces, an owner's test waits for a guest's running test of the same group.
+//! - If guests have no network namespaces, an owner's test waits for a guest's running test of the
+//!   same group.
 //! - A test that starts its own session, as a test with a terminal does, leaves the job's autogroup
 //!   (see sched(7)), and so escapes that autogroup's lower priority.
 

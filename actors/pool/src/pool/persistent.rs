@@ -1,5 +1,5 @@
-//! Persistent processes, which avoid the cost of starting a process per test: the fork servers of the
-//! built-in shell, of other engines and of V8's unit tests, and warm engines.
+//! Persistent processes, which avoid the cost of starting a process per test: the fork servers of
+//! the built-in shell, of other engines and of V8's unit tests, and warm engines.
 //!
 //! If anything goes wrong with one, the test falls back to a new process.
 
@@ -107,8 +107,8 @@ impl PersistentProcesses {
 
     /// Takes an idle process that `fits` accepts, given the slot that last used it.
     ///
-    /// If there is no match and at least `max_idle` processes are idle, kills the least recently used
-    /// one to make room for a new process.
+    /// If there is no match and at least `max_idle` processes are idle, kills the least recently
+    /// used one to make room for a new process.
     pub(super) fn take_matching(
         &self,
         fits: impl Fn(usize, &SlotProcess) -> bool,
@@ -122,7 +122,8 @@ impl PersistentProcesses {
             return Some(idle.remove(index).1);
         }
         let evicted = (idle.len() >= max_idle).then(|| idle.remove(0));
-        // Dropping a process kills it and waits for its exit, so release the lock first to unblock other slots.
+        // Dropping a process kills it and waits for its exit, so release the lock first to unblock
+        // other slots.
         drop(idle);
         drop(evicted);
         None

@@ -51,7 +51,8 @@ impl ServiceError {
     }
 }
 
-/// A service's process. When this is dropped, it is stopped like an interrupted test, so that it can clean up.
+/// A service's process. When this is dropped, it is stopped like an interrupted test, so that it
+/// can clean up.
 struct Server {
     access: ServiceAccess,
     switch: Arc<StopSwitch>,
@@ -111,7 +112,8 @@ impl Server {
         all_answer(&self.access.ports, None) && !self.has_ended()
     }
 
-    /// Stops the process if it is still running, and waits for it. Returns a description of how it exited.
+    /// Stops the process if it is still running, and waits for it. Returns a description of how it
+    /// exited.
     fn stop(&mut self) -> String {
         self.switch.stop(StopUrgency::Terminate);
         let ended = self.thread.take().and_then(|thread| thread.join().ok());
@@ -308,12 +310,13 @@ impl ServiceManager {
         }
     }
 
-    /// Stops all services. Signals all of them before waiting for any, so that their grace periods overlap.
+    /// Stops all services. Signals all of them before waiting for any, so that their grace periods
+    /// overlap.
     pub(super) fn stop_all(&self) {
         let states = self.states.take_all();
         for state in &states {
-            // A slot holds the lock while it starts a service. Skip that service: it is stopped when
-            // the slot drops its reference to the state.
+            // A slot holds the lock while it starts a service. Skip that service: it is stopped
+            // when the slot drops its reference to the state.
             if let Ok(state) = state.try_lock()
                 && let Some(ServiceState::Running(server)) = &*state
             {

@@ -74,7 +74,8 @@ pub enum DaemonConnectError {
 }
 
 impl DaemonConnectError {
-    /// Whether retrying is pointless, because the daemon has a different key or protocol version, or TLS failed.
+    /// Whether retrying is pointless, because the daemon has a different key or protocol version,
+    /// or TLS failed.
     pub fn is_permanent(&self) -> bool {
         matches!(
             self,

@@ -1,7 +1,8 @@
 //! Communication between a run and the local daemon while tests are running.
 //!
-//! While the daemon is unreachable, the run keeps its current peers, and tests start without permits. Once the
-//! daemon answers, the run claims its slots and permits, and applies any changes in which peers the daemon trusts.
+//! While the daemon is unreachable, the run keeps its current peers, and tests start without
+//! permits. Once the daemon answers, the run claims its slots and permits, and applies any changes
+//! in which peers the daemon trusts.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -26,7 +27,8 @@ use super::{DaemonClient, DaemonConnectError, DaemonRequestError, KnownPeers, Pe
 const PEERS_INTERVAL: Duration = Duration::from_secs(2);
 /// How long to wait between attempts to reach a daemon that was lost.
 const RECONNECT_INTERVAL: Duration = Duration::from_millis(250);
-/// How long the daemon may be unreachable before the user is notified. This is longer than a restart takes.
+/// How long the daemon may be unreachable before the user is notified. This is longer than a
+/// restart takes.
 const SILENT_ABSENCE: Duration = Duration::from_secs(5);
 /// Maximum number of queued requests. Requests are best-effort, so any beyond this are dropped.
 const MAX_REQUESTS: usize = 256;
@@ -67,7 +69,8 @@ impl DaemonSession {
         Self::spawn(client.address.clone(), Some(client), identity, slots, peers)
     }
 
-    /// Like [`Self::start`], for a daemon at `address` that has not answered yet. The session keeps trying to connect.
+    /// Like [`Self::start`], for a daemon at `address` that has not answered yet. The session keeps
+    /// trying to connect.
     pub fn start_waiting(
         address: Endpoint,
         identity: Arc<Identity>,
@@ -131,14 +134,14 @@ impl DaemonSession {
         self.inform(DaemonRequest::Unresponsive { peer, reason });
     }
 
-    /// Sends all peer changes since the session started to `changes`, each within about two seconds. If
-    /// the daemon stays unreachable, sends one notice per outage to `notices`.
+    /// Sends all peer changes since the session started to `changes`, each within about two
+    /// seconds. If the daemon stays unreachable, sends one notice per outage to `notices`.
     pub fn watch(&self, changes: Recipient<PeerChange>, notices: Recipient<AggregatorMsg>) {
         self.request(Request::Watch(PeerWatcher { changes, notices }));
     }
 
-    /// Returns the permits for a run that allows `max_heavy` concurrent HEAVY tests. While the daemon
-    /// is unreachable, all permits are granted.
+    /// Returns the permits for a run that allows `max_heavy` concurrent HEAVY tests. While the
+    /// daemon is unreachable, all permits are granted.
     pub fn permits(&self, max_heavy: usize) -> Arc<DaemonPermits> {
         let permits = Arc::new(DaemonPermits::new(max_heavy));
         if !self.request(Request::Permits(Arc::clone(&permits))) {
@@ -219,7 +222,8 @@ impl SessionTask {
         }
     }
 
-    /// Applies a request from the run to the session's state. Returns the request to send to the daemon, if any.
+    /// Applies a request from the run to the session's state. Returns the request to send to the
+    /// daemon, if any.
     fn accept(&mut self, request: Request) -> Option<DaemonRequest> {
         match request {
             Request::Inform(mut question) => {
@@ -275,8 +279,8 @@ impl SessionTask {
         self.claim_permits(client).await
     }
 
-    /// Waits for the daemon to answer. Returns `None` if the run ends first, or if the run uses peers and
-    /// its daemon was replaced by one that it cannot talk to. Any other run keeps trying.
+    /// Waits for the daemon to answer. Returns `None` if the run ends first, or if the run uses
+    /// peers and its daemon was replaced by one that it cannot talk to. Any other run keeps trying.
     async fn reconnect(&mut self) -> Option<DaemonClient> {
         let lost = Instant::now();
         let mut is_reported = false;
@@ -295,8 +299,8 @@ impl SessionTask {
                 Err(error) => error,
             };
             let is_final = error.is_permanent();
-            // If the daemon has never answered, the run has no peers from it, so there is no need to
-            // warn that revocations no longer reach the run.
+            // If the daemon has never answered, the run has no peers from it, so there is no need
+            // to warn that revocations no longer reach the run.
             if !self.has_answered.load(Ordering::Relaxed) {
                 continue;
             }
@@ -325,7 +329,8 @@ impl SessionTask {
             tokio::select! {
                 output = &mut future => return Some(output),
                 request = self.requests.recv() => {
-                    // Update the session's state, but discard any request for the unreachable daemon.
+                    // Update the session's state, but discard any request for the unreachable
+                    // daemon.
                     self.accept(request?);
                 }
             }

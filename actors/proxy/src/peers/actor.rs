@@ -41,8 +41,9 @@ use crate::proxy::{
 /// bounded.
 const MAX_REFUSED_HOSTS: usize = 8;
 
-/// The timeout for notifying peers that the run is over. A vanished peer delays the run by this timeout plus the
-/// three seconds until it is suspected, and docs/design/cross-checks.md limits the total to four seconds.
+/// The timeout for notifying peers that the run is over. A vanished peer delays the run by this
+/// timeout plus the three seconds until it is suspected, and docs/design/cross-checks.md limits the
+/// total to four seconds.
 const GOODBYE_TIMEOUT: Duration = Duration::from_millis(700);
 /// How often the scheduler is polled for whether it needs more peers.
 const DEMAND_EVERY: Duration = Duration::from_millis(200);

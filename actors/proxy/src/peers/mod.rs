@@ -50,7 +50,8 @@ pub struct PeersOptions {
     pub trusted: Vec<Fingerprint>,
     /// The delay between the start of the run and the first use of peers.
     pub after: Duration,
-    /// Whether to skip the rest of `after` once recorded test durations show that the run will be long.
+    /// Whether to skip the rest of `after` once recorded test durations show that the run will be
+    /// long.
     pub skips_delay_if_long: bool,
     /// The files to send to peers.
     pub inputs: Arc<LazyInputs>,
@@ -69,9 +70,11 @@ pub struct PeersOptions {
     pub conditions: SystemConditions,
     /// The locales that the suites need.
     pub suite_locales: SuiteLocales,
-    /// Set once the inputs have been scanned, to describe the project files that are not sent to peers.
+    /// Set once the inputs have been scanned, to describe the project files that are not sent to
+    /// peers.
     pub omission_hint: Arc<OnceLock<OmissionHint>>,
-    /// The warnings to report once a peer is contacted, in addition to [`SelectedInputs::warnings`].
+    /// The warnings to report once a peer is contacted, in addition to
+    /// [`SelectedInputs::warnings`].
     pub warnings: Vec<String>,
     /// Whether to report peers that run tests without full confinement.
     pub is_verbose: bool,
@@ -89,8 +92,8 @@ pub struct PeersOptions {
 
 /// The files to send to peers, or the error from selecting them.
 ///
-/// Selection may walk the whole project, so it is deferred to the thread that scans the inputs. A short
-/// run never pays for it.
+/// Selection may walk the whole project, so it is deferred to the thread that scans the inputs. A
+/// short run never pays for it.
 pub type LazyInputs = LazyLock<InputsResult, Box<dyn FnOnce() -> InputsResult + Send>>;
 type InputsResult = Result<SelectedInputs, Arc<dyn Error + Send + Sync>>;
 
@@ -115,9 +118,11 @@ pub struct SelectedInputs {
 }
 
 impl SelectedInputs {
-    /// Returns the platforms with a fresh selection of files, since files are created and deleted during a run.
+    /// Returns the platforms with a fresh selection of files, since files are created and deleted
+    /// during a run.
     ///
-    /// If selecting again fails, the original selection is used, so that no additional files are sent.
+    /// If selecting again fails, the original selection is used, so that no additional files are
+    /// sent.
     fn current_platforms(&self) -> Vec<(PlatformBuilds, InputSelection)> {
         let mut platforms = self.platforms.clone();
         let latest = self

@@ -57,7 +57,8 @@ pub struct BuiltCase {
     pub case: CaseResult,
     /// The changed files that the test's result will depend on.
     pub changed: ChangedInputs,
-    /// Whether the test is not sent, because this machine would have to run it again whatever the peer's result.
+    /// Whether the test is not sent, because this machine would have to run it again whatever the
+    /// peer's result.
     pub stays_local: bool,
 }
 
@@ -133,8 +134,8 @@ impl Handler<BuildCases> for CaseBuilder {
 
 /// Whether this machine would have to run the test again whatever a peer's result.
 ///
-/// That is the case if the test has a known failure that is being recorded, or if it passes by exiting
-/// with any error. A file that is missing on the peer could cause either result.
+/// That is the case if the test has a known failure that is being recorded, or if it passes by
+/// exiting with any error. A file that is missing on the peer could cause either result.
 fn only_counts_locally(case: &TestCase) -> bool {
     if !case.expectation.allows(Outcome::Pass) {
         return case.records_local_failures;

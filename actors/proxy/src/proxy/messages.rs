@@ -34,7 +34,8 @@ pub enum ProxyEventKind {
     /// The peer differs from this machine in a way that may change results. The text is for
     /// display.
     Caveat(String),
-    /// The peer runs tests without full confinement, which its owner has allowed. The text is for display.
+    /// The peer runs tests without full confinement, which its owner has allowed. The text is for
+    /// display.
     WeakConfinement(String),
     /// A pack of input files has been sent to the peer.
     PackSent,

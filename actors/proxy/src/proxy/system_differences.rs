@@ -20,7 +20,8 @@ pub enum DifferencePolicy {
     Warn,
     /// The peer gets none of the tests that the difference may affect.
     KeepOut,
-    /// The peer is not used for the listed builds, which are the builds that this machine can run itself.
+    /// The peer is not used for the listed builds, which are the builds that this machine can run
+    /// itself.
     KeepBuildsOff(Vec<u32>),
 }
 

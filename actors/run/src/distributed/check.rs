@@ -145,7 +145,8 @@ fn describe_inputs(
     let mut ignored = BTreeSet::new();
     for (_, selection) in &selected.platforms {
         let tree = scan(selection, &mut cache)?;
-        // The user's exclusions are only applied by the scan, so list just the git-ignored files that it kept.
+        // The user's exclusions are only applied by the scan, so list just the git-ignored files
+        // that it kept.
         for file in &tree.scanned {
             let parts = file.path.trim_prefix(&selection.root).ancestors();
             let listed = parts.filter(|part| selected.sent_although_ignored.contains(*part));

@@ -78,20 +78,22 @@ impl LocalDaemonSession {
 pub struct DaemonSearch {
     /// The local daemon, if it is reachable or the run keeps trying to reach it.
     pub daemon: Option<LocalDaemonSession>,
-    /// The error from querying the local daemon, if the run starts without peers and keeps trying to connect.
+    /// The error from querying the local daemon, if the run starts without peers and keeps trying
+    /// to connect.
     pub absence: Option<PeersError>,
     /// Machines that were discovered or specified but that the run cannot use, with the reasons.
     pub unusable: Vec<PeerRoleChange>,
-    /// A notice that no peer is usable yet, but that peers may join later. Only set if the user relies
-    /// on peers, or if a peer has a problem worth reporting.
+    /// A notice that no peer is usable yet, but that peers may join later. Only set if the user
+    /// relies on peers, or if a peer has a problem worth reporting.
     pub waiting_notice: Option<String>,
 }
 
 impl DaemonSearch {
     /// Finds the usable peers that run a daemon.
     ///
-    /// `can_start_alone` is whether this machine can run all tests until a peer joins. If `keeps_trying` is also
-    /// set and the local daemon doesn't answer, the run keeps trying to connect, so that peers can join later.
+    /// `can_start_alone` is whether this machine can run all tests until a peer joins. If
+    /// `keeps_trying` is also set and the local daemon doesn't answer, the run keeps trying to
+    /// connect, so that peers can join later.
     pub async fn find(
         &mut self,
         search_context: &PeerSearchContext<'_>,

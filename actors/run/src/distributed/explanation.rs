@@ -80,7 +80,8 @@ pub fn explanation_time(obstacle: PeerObstacle, run: ExplanationContext) -> Expl
 
     match (obstacle, run.interest) {
         (DaemonStopped | DaemonSilent, _) if run.relies_on_daemons => BeforeRun,
-        // The daemon may still answer, so wait until the end of the run to report that peers went unused.
+        // The daemon may still answer, so wait until the end of the run to report that peers went
+        // unused.
         (DaemonStopped, _) => AfterLongRun,
         (DaemonSilent, _) => AfterJoinTime,
         (Variable, _) => AtJoinTime,
@@ -101,7 +102,8 @@ mod tests {
 
     #[test]
     fn an_obstacle_is_explained_sooner_the_more_the_user_needs_peers() {
-        // The columns are the four `PeerInterest` levels in order, followed by a run with `--network`.
+        // The columns are the four `PeerInterest` levels in order, followed by a run with
+        // `--network`.
         for (obstacle, expected) in [
             (
                 DaemonStopped,

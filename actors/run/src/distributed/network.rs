@@ -363,7 +363,8 @@ impl AvailablePeers {
         let Self { setup, search, .. } = self;
         let request = search_context.request;
         let policy = setup.policy;
-        // If paired machines are unusable, a run with workers records the reason and continues with the workers.
+        // If paired machines are unusable, a run with workers records the reason and continues with
+        // the workers.
         let mut without_daemons = |reason: NoPeersReason| {
             let why = NoPeers::new(reason, policy.requirement);
             if setup.executors.is_empty() {
@@ -391,8 +392,8 @@ impl AvailablePeers {
         };
         let decided = decide_distribution(search_context, &setup.environment, policy);
         let distribution = self.distribution.insert(decided.map_err(failed)?);
-        // Warn about ineffective `inputs` entries. If the run is waiting for the daemon, it may never
-        // use peers, so `options` defers these warnings until a peer is contacted.
+        // Warn about ineffective `inputs` entries. If the run is waiting for the daemon, it may
+        // never use peers, so `options` defers these warnings until a peer is contacted.
         if search.absence.is_none() || !setup.executors.is_empty() {
             for notice in &distribution.unused_inputs {
                 request.warn(notice);
@@ -403,7 +404,8 @@ impl AvailablePeers {
             // No suite can run on peers, which is reported below.
             _ if distribution.platform_count() == 0 => {}
             Some(reason) if !found.targets.is_empty() => found = without_daemons(reason.into())?,
-            // No peer is online, so the opt-out isn't worth reporting, but peers must not join later either.
+            // No peer is online, so the opt-out isn't worth reporting, but peers must not join
+            // later either.
             Some(_) if found.others_join => {
                 found = without_daemons(PeersError::NoneOnline.into())?;
             }
@@ -431,7 +433,8 @@ impl AvailablePeers {
         std::mem::take(&mut self.search.unusable)
     }
 
-    /// Returns the messages that explain why tests don't run on peers, for the obstacles due at one of `times`.
+    /// Returns the messages that explain why tests don't run on peers, for the obstacles due at one
+    /// of `times`.
     fn explanations(&self, machines: &MachineOptions, times: &[ExplanationTime]) -> Vec<String> {
         use NoPeersReason::{Declined, Failed};
         use PeerOptOut::{LocalVariable, UnsentVariables};
@@ -494,14 +497,16 @@ impl AvailablePeers {
         if is_due(PeerObstacle::PeersUnusable) {
             messages.extend(self.search.waiting_notice.clone());
         }
-        // While the run has neither a daemon nor workers, all suites run locally, so don't explain which ones must.
+        // While the run has neither a daemon nor workers, all suites run locally, so don't explain
+        // which ones must.
         messages.extend(explain(self.local_suites(), |reason| {
             !is_waiting && is_due(reason.into())
         }));
         messages
     }
 
-    /// Returns the delay after which peers would have joined, and the notice to print then about why they did not.
+    /// Returns the delay after which peers would have joined, and the notice to print then about
+    /// why they did not.
     pub fn delayed_notice(&self, machines: &MachineOptions) -> Option<(Duration, String)> {
         let notices = self.explanations(machines, &[ExplanationTime::AtJoinTime]);
         (!notices.is_empty()).then(|| (self.setup.delay(machines), notices.join("\n")))

@@ -5,14 +5,16 @@ use std::sync::{Arc, OnceLock};
 use flotilla_messages::{CrossCheckFinding, Event, EventKind, Reporter, TestReport};
 use flotilla_proxy::proxy::OmissionHint;
 
-/// Once this many bytes of output have been collected, later failures are not searched for file names.
+/// Once this many bytes of output have been collected, later failures are not searched for file
+/// names.
 const MAX_OUTPUT: usize = 1 << 20;
 
 /// A reporter that lists the omitted and excluded paths, if they could explain a result.
 pub struct OmittedPathsReporter {
     /// Is set when the inputs have been scanned.
     hint: Arc<OnceLock<OmissionHint>>,
-    /// The combined output of the tests that failed only on peers, or `None` if there were no such tests.
+    /// The combined output of the tests that failed only on peers, or `None` if there were no such
+    /// tests.
     output: Option<String>,
 }
 

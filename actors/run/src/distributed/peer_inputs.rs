@@ -82,7 +82,8 @@ pub fn lazy_inputs(
     })))
 }
 
-/// Repeats the selection of a run's input files, and remembers the paths that the original selection omitted.
+/// Repeats the selection of a run's input files, and remembers the paths that the original
+/// selection omitted.
 struct RunSelector {
     distribution: Arc<DistributionPlan>,
     checkout: RunCheckout,
@@ -127,8 +128,8 @@ impl RunCheckout {
         }
     }
 
-    /// Converts `all` to the [`SelectedInputs`] that proxies use. Runs each shipment's engine to get
-    /// its version fingerprint.
+    /// Converts `all` to the [`SelectedInputs`] that proxies use. Runs each shipment's engine to
+    /// get its version fingerprint.
     fn with_fingerprints(
         self,
         distribution: Arc<DistributionPlan>,

@@ -84,8 +84,8 @@ impl StopSource {
 
 /// Whether a test was killed by a signal that was meant for this process.
 ///
-/// A terminal signals our whole process group, and a newly spawned test stays in that group until it is
-/// first scheduled.
+/// A terminal signals our whole process group, and a newly spawned test stays in that group until
+/// it is first scheduled.
 pub(super) fn died_of_our_signal(result: &LeaseResult, received: &ReceivedSignal) -> bool {
     let LeaseResult::Judged(judged) = result else {
         return false;

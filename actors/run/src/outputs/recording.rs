@@ -142,7 +142,8 @@ impl EventRecording {
         recording
     }
 
-    /// Opens the run that `--against` names, if any, before this run becomes the last one in `store`.
+    /// Opens the run that `--against` names, if any, before this run becomes the last one in
+    /// `store`.
     ///
     /// # Errors
     /// There is no such run, or the comparison cannot be written.

@@ -390,8 +390,8 @@ fn check_policy(policy: &RunPolicy, writes_expectations: bool) -> CrossCheckPoli
         // Tests are repeated to find rare failures, so every failure counts.
         CrossCheckPolicy::EnvironmentOnly
     } else if writes_expectations || policy.command.expects_passes {
-        // Check every failure locally. Otherwise a failure caused by a faulty peer could be written to
-        // an expectations file, or mislead a bisection.
+        // Check every failure locally. Otherwise a failure caused by a faulty peer could be written
+        // to an expectations file, or mislead a bisection.
         CrossCheckPolicy::Local
     } else {
         CrossCheckPolicy::On

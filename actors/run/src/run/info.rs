@@ -65,8 +65,8 @@ pub(super) fn planned_run_info(
         by_subtest: scoring == Some(ScoringMethod::BySubtest),
         versions: plan.versions(request),
         selects_part,
-        // `is_sparse` only serves to mark the score as partial, which `selects_part` does already. Skipping it saves
-        // a run of few tests a call to git.
+        // `is_sparse` only serves to mark the score as partial, which `selects_part` does already.
+        // Skipping it saves a run of few tests a call to git.
         is_sparse: !selects_part && plan.is_sparse(request),
         ..run_info(request, &plan.selectors)
     }

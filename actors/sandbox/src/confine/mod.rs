@@ -8,8 +8,9 @@
 //! containing only the `visible` paths. Landlock restricts tests to the same paths, even where
 //! namespaces are unavailable. Finally, `syscalls` blocks the system calls that could bypass both.
 //!
-//! Before Linux 5.19, enabling Landlock would forbid moving files between directories. On those kernels, full
-//! confinement relies on its read-only mounts instead, so tests can write to their own files in `/proc`.
+//! Before Linux 5.19, enabling Landlock would forbid moving files between directories. On those
+//! kernels, full confinement relies on its read-only mounts instead, so tests can write to their
+//! own files in `/proc`.
 //!
 //! Seccomp blocks io_uring, keyrings, System V IPC, message queues, BPF, performance counters,
 //! `fallocate`, new user namespaces, unusual socket families, and changing limits or scheduling by

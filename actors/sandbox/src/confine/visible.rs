@@ -85,7 +85,8 @@ impl VisiblePaths {
             if !visible.is_vacant(alias.link.as_ref(), &hidden) {
                 continue;
             }
-            // Collecting the components strips any trailing slash, which would make creating the symlink fail.
+            // Collecting the components strips any trailing slash, which would make creating the
+            // symlink fail.
             let link = Path::new(&alias.link).components().collect();
             visible.aliases.insert(link, alias.target.clone().into());
         }

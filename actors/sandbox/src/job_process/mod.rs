@@ -19,11 +19,12 @@
 //! This file defines the frames exchanged between a job process and its owner. Both are the same
 //! program, so the format is unversioned.
 //!
-//! Before the first test, a job checks that the engine starts in the tests' environment. It runs the shell (`d8` or
-//! `--shell`) on `/dev/null`, Node's binary with `--version`, and the binary of a project's own GoogleTest suite
-//! with `--gtest_list_tests`. If any of these commands crashes, exits with code 126 or 127, or takes a minute, the
-//! peer isn't used for any suite. Other programs, such as V8's `cctest` and `inspector-test`, are not checked in
-//! advance, so if one is broken, only its own tests fail.
+//! Before the first test, a job checks that the engine starts in the tests' environment. It runs
+//! the shell (`d8` or `--shell`) on `/dev/null`, Node's binary with `--version`, and the binary of
+//! a project's own GoogleTest suite with `--gtest_list_tests`. If any of these commands crashes,
+//! exits with code 126 or 127, or takes a minute, the peer isn't used for any suite. Other
+//! programs, such as V8's `cctest` and `inspector-test`, are not checked in advance, so if one is
+//! broken, only its own tests fail.
 
 mod handle;
 mod probes;

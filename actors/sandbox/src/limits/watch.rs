@@ -185,8 +185,9 @@ impl<'a> LimitWatch<'a> {
 
 /// Returns a directory that a job has written, and everything readable below it.
 fn entries_below(dir: &Path) -> impl Iterator<Item = DirEntry> + use<> {
-    // Metadata is read by path, so entries whose paths reach `PATH_MAX` can't be measured. Skipping them also stops
-    // a job from stalling all limit checks with a very deep tree, in which each entry copies its whole path.
+    // Metadata is read by path, so entries whose paths reach `PATH_MAX` can't be measured. Skipping
+    // them also stops a job from stalling all limit checks with a very deep tree, in which each
+    // entry copies its whole path.
     let is_measurable = |entry: &DirEntry| entry.path().as_os_str().len() < libc::PATH_MAX as usize;
     WalkDir::new(dir)
         .max_open(MAX_OPEN_DIRECTORIES)

@@ -52,7 +52,8 @@ pub struct CountTests;
 #[rtype(result = "Option<usize>")]
 pub struct GetPeersWanted;
 
-/// Asks the scheduler to send [`RunIsLong`] once the run is [known to be long](SchedulerCore::is_known_to_be_long).
+/// Asks the scheduler to send [`RunIsLong`] once the run is [known to be
+/// long](SchedulerCore::is_known_to_be_long).
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct WatchForLongRun(pub Recipient<RunIsLong>);

@@ -62,10 +62,11 @@ impl AttemptResult {
         self.has_outcome(Outcome::Pass)
     }
 
-    /// Whether this result is expected, but could also be caused by a file that is missing on a peer.
+    /// Whether this result is expected, but could also be caused by a file that is missing on a
+    /// peer.
     ///
-    /// That applies to a skip, a pass of a test that accepts any error, and a known failure that [is
-    /// being recorded](flotilla_messages::TestCase::records_local_failures).
+    /// That applies to a skip, a pass of a test that accepts any error, and a known failure that
+    /// [is being recorded](flotilla_messages::TestCase::records_local_failures).
     pub fn only_counts_locally(&self) -> bool {
         let LeaseResult::Judged(judged) = &self.ending else {
             return false;

@@ -1,24 +1,28 @@
-//! Prioritizes the local checks of peers' results, and skips some checks when this machine falls behind.
+//! Prioritizes the local checks of peers' results, and skips some checks when this machine falls
+//! behind.
 //!
 //! Failures are grouped by *cause*: a timeout, an unexpected pass, or the failure message with its
 //! values removed. A result that needs a [check](super::cross_check) has one of three priorities:
 //!
-//! - *Doubtful*: no failure with its cause has been checked, the latest such check didn't reproduce the
-//!   cause, or its peer is *failing* (see below). The result is always checked, ahead of routine
-//!   checks, and throttles its peer.
+//! - *Doubtful*: no failure with its cause has been checked, the latest such check didn't reproduce
+//!   the cause, or its peer is *failing* (see below). The result is always checked, ahead of
+//!   routine checks, and throttles its peer.
 //! - *Routine*: the result is checked, but its peer keeps receiving tests in the meantime.
-//! - *Unchecked*: the failure is accepted without a check. This only happens while this machine has at
-//!   least as many checks waiting or running as it has slots, and the cause has an allowance left.
+//! - *Unchecked*: the failure is accepted without a check. This only happens while this machine has
+//!   at least as many checks waiting or running as it has slots, and the cause has an allowance
+//!   left.
 //!
-//! Once *n* consecutive checks (at least four) have reproduced a cause, the cause has an *allowance* of
-//! *n* unchecked failures. Each further check renews the allowance if it reproduces the cause, and
-//! cancels it otherwise.
+//! Once *n* consecutive checks (at least four) have reproduced a cause, the cause has an
+//! *allowance* of *n* unchecked failures. Each further check renews the allowance if it reproduces
+//! the cause, and cancels it otherwise.
 //!
-//! A peer becomes *failing* when a cross-check overrules one of its failures, or when it fails a test before it has
-//! passed any, unless that test also failed in the previous run. It stops being failing when it passes a test.
+//! A peer becomes *failing* when a cross-check overrules one of its failures, or when it fails a
+//! test before it has passed any, unless that test also failed in the previous run. It stops being
+//! failing when it passes a test.
 //!
-//! A broken machine tends to fail fast, and would attract most of the tests. So a peer receives no new tests while
-//! it has as many doubtful failures waiting as it has slots, and a failing peer only receives one test per slot.
+//! A broken machine tends to fail fast, and would attract most of the tests. So a peer receives no
+//! new tests while it has as many doubtful failures waiting as it has slots, and a failing peer
+//! only receives one test per slot.
 //!
 //! Checks need a local slot. While all local slots are running long tests, peers with many failures
 //! stay idle, and `--max-fail` takes effect later.
@@ -44,7 +48,8 @@ impl CauseKey {
     pub(super) fn new(attempt: &AttemptResult) -> Self {
         let (outcome, reason) = attempt.ending.outcome_and_reason().unzip();
         let cause = match outcome {
-            // Ignore the message of a timeout, because it depends on how far the test happened to get.
+            // Ignore the message of a timeout, because it depends on how far the test happened to
+            // get.
             Some(Outcome::Timeout) => None,
             _ => reason.flatten().map(|reason| reason.cause()),
         };
@@ -61,7 +66,8 @@ pub(super) struct CauseRecord {
     allowance: usize,
 }
 
-/// How urgently a peer's result is checked, if at all. The module documentation defines the priorities.
+/// How urgently a peer's result is checked, if at all. The module documentation defines the
+/// priorities.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum CheckPriority {
     Doubtful,
@@ -105,7 +111,8 @@ impl SchedulerCore {
         }
     }
 
-    /// Queues the check of a result, or accepts the result without a check if `priority` is `Unchecked`.
+    /// Queues the check of a result, or accepts the result without a check if `priority` is
+    /// `Unchecked`.
     pub(super) fn queue_check(
         &mut self,
         index: TestIndex,
@@ -125,7 +132,8 @@ impl SchedulerCore {
         }
     }
 
-    /// Renews the allowance of `cause` if the local `check` reproduced it, and cancels the allowance otherwise.
+    /// Renews the allowance of `cause` if the local `check` reproduced it, and cancels the
+    /// allowance otherwise.
     pub(super) fn count_check(&mut self, cause: CauseKey, check: &AttemptResult) {
         if check.as_expected() || CauseKey::new(check) != cause {
             self.causes.remove(&cause);
@@ -138,10 +146,11 @@ impl SchedulerCore {
         }
     }
 
-    /// Recomputes the priorities of queued checks, and downgrades those that have become routine or unnecessary.
+    /// Recomputes the priorities of queued checks, and downgrades those that have become routine or
+    /// unnecessary.
     ///
-    /// This visits all doubtful checks, which are few because they throttle their peers, but only as
-    /// many routine checks of `cause` as its allowance covers.
+    /// This visits all doubtful checks, which are few because they throttle their peers, but only
+    /// as many routine checks of `cause` as its allowance covers.
     pub(super) fn review_checks(&mut self, cause: Option<CauseKey>, effects: &mut Vec<Effect>) {
         let record = cause.and_then(|cause| self.causes.get(&cause));
         let allowance = record.map_or(0, |record| record.allowance);

@@ -11,24 +11,28 @@
 //! [`backlog`](super::backlog) decides which failures go unchecked when there are too many.
 //! docs/design/cross-checks.md explains the rule and its limits.
 //!
-//! In a run without local slots, the check is done by another peer that has passed at least one test. That check
-//! only overrules a peer that has never passed a test. Otherwise the failure is kept, and both results are shown. A
-//! failure is accepted unchecked if there is no other peer, if the run would otherwise stall, or if the reporting
-//! peer has passed a test and all peers that could check it are busy with their owners' runs.
+//! In a run without local slots, the check is done by another peer that has passed at least one
+//! test. That check only overrules a peer that has never passed a test. Otherwise the failure is
+//! kept, and both results are shown. A failure is accepted unchecked if there is no other peer, if
+//! the run would otherwise stall, or if the reporting peer has passed a test and all peers that
+//! could check it are busy with their owners' runs.
 //!
-//! Checks and repeats are not retries. `--retries`, `--flaky` and `--max-fail` apply afterwards, to failures that
-//! remain after the cross-check. A retry runs on this machine, or on a peer where the test failed. It always runs
-//! on this machine if the run writes expectations or uses a baseline, or if the failure was not checked.
+//! Checks and repeats are not retries. `--retries`, `--flaky` and `--max-fail` apply afterwards, to
+//! failures that remain after the cross-check. A retry runs on this machine, or on a peer where the
+//! test failed. It always runs on this machine if the run writes expectations or uses a baseline,
+//! or if the failure was not checked.
 //!
-//! If a test skips itself on a peer, or fails with an error typical of confinement (EACCES, EPERM, EROFS or
-//! ENETUNREACH), it runs on this machine, and the local result is used without repeats. The exception is a test
-//! that prints the same error when it passes locally. `--stress` and `--until-fail` only check these skips and
-//! errors, because they look for rare failures. So does `runner bisect` when it repeats a flaky test.
+//! If a test skips itself on a peer, or fails with an error typical of confinement (EACCES, EPERM,
+//! EROFS or ENETUNREACH), it runs on this machine, and the local result is used without repeats.
+//! The exception is a test that prints the same error when it passes locally. `--stress` and
+//! `--until-fail` only check these skips and errors, because they look for rare failures. So does
+//! `runner bisect` when it repeats a flaky test.
 //!
 //! A flaky test is mistaken for a difference between machines if it passes the check and fails both
-//! repeats. That happens in 1 of 8 failures on peers if the test fails half of the time, and in under 1
-//! of 100 if it fails a tenth of the time. Timeouts on a busy peer can still fail a run if the peer is
-//! temporarily over twenty times slower than this machine, or if this machine does not do the check.
+//! repeats. That happens in 1 of 8 failures on peers if the test fails half of the time, and in
+//! under 1 of 100 if it fails a tenth of the time. Timeouts on a busy peer can still fail a run if
+//! the peer is temporarily over twenty times slower than this machine, or if this machine does not
+//! do the check.
 
 use std::time::Instant;
 
@@ -85,7 +89,8 @@ pub(super) struct PendingCrossCheck {
 }
 
 impl PendingCrossCheck {
-    /// Whether the check's result replaces the original result, if the cross-check ends with `finding`.
+    /// Whether the check's result replaces the original result, if the cross-check ends with
+    /// `finding`.
     fn does_check_count(&self, finding: Option<CrossCheckFinding>) -> bool {
         self.later.first().is_some_and(|check| match finding {
             None | Some(Reproduced | Overruled) => true,
@@ -116,8 +121,8 @@ impl SchedulerCore {
             self.accept_unchecked(index, attempt, attempt_history, effects);
             return;
         }
-        // Tests that failed in the previous run start first, so a healthy peer may fail many of them
-        // before its first pass. Don't mark the peer as failing because of those tests.
+        // Tests that failed in the previous run start first, so a healthy peer may fail many of
+        // them before its first pass. Don't mark the peer as failing because of those tests.
         if !attempt
             .ending
             .case()
@@ -199,7 +204,8 @@ impl SchedulerCore {
             );
             return;
         };
-        // Skips and confinement errors are normal on a healthy peer, so they don't count against the peer's health.
+        // Skips and confinement errors are normal on a healthy peer, so they don't count against
+        // the peer's health.
         if finding == Some(Overruled) && pending.stage == CrossCheckStage::Local {
             effects.extend(self.health.confinement_notice(&pending.original));
         } else if finding == Some(Overruled) {
@@ -268,7 +274,8 @@ impl SchedulerCore {
         self.accept_attempt(index, attempt, attempt_history, effects);
     }
 
-    /// Accepts an unexpected result without a check, because neither this machine nor another peer can check it.
+    /// Accepts an unexpected result without a check, because neither this machine nor another peer
+    /// can check it.
     fn accept_unchecked(
         &mut self,
         index: TestIndex,
@@ -390,7 +397,8 @@ impl SchedulerCore {
         is_stalled: bool,
         effects: &mut Vec<Effect>,
     ) {
-        // Routine checks can be numerous and always run locally, so skip them unless the local executor is gone.
+        // Routine checks can be numerous and always run locally, so skip them unless the local
+        // executor is gone.
         let tests = if self.executors.local().is_some() {
             Vec::from_iter(self.requeued.queued_checks(None))
         } else {
@@ -421,8 +429,9 @@ impl SchedulerCore {
                 // The result was waiting for a peer that never worked, so no check was prevented.
                 true
             } else if is_checked_here && !self.has_refused(reporter, &test.attempt_history) {
-                // The test had the expected result locally, and the peer left before repeating it. Use the local
-                // result, so that losing a peer cannot change the verdict of a deterministic test.
+                // The test had the expected result locally, and the peer left before repeating it.
+                // Use the local result, so that losing a peer cannot change the verdict of a
+                // deterministic test.
                 if let Some((held, attempt_history)) = self.requeued.remove_cross_check(index) {
                     self.end_cross_check(index, held, Some(Overruled), attempt_history, effects);
                 }

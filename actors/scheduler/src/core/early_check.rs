@@ -1,17 +1,18 @@
 //! Starts the [check](super::cross_check) of a test that seems to hang on a peer, so that the hang costs one
 //! timeout instead of two.
 //!
-//! An early check only starts in an idle local slot. It then runs to completion, because killing a test
-//! may leave files in the checkout. Its events are held back until it becomes the test's next attempt,
-//! which is usually when the peer reports its result.
+//! An early check only starts in an idle local slot. It then runs to completion, because killing a
+//! test may leave files in the checkout. Its events are held back until it becomes the test's next
+//! attempt, which is usually when the peer reports its result.
 //!
-//! An early check starts once the test has run on the peer for at least twice its recorded duration and
-//! at least a tenth of its timeout. Tests without a recorded duration, serial, HEAVY and grouped tests,
-//! and tests that are expected to time out are never checked early.
+//! An early check starts once the test has run on the peer for at least twice its recorded duration
+//! and at least a tenth of its timeout. Tests without a recorded duration, serial, HEAVY and
+//! grouped tests, and tests that are expected to time out are never checked early.
 //!
-//! If the check has the expected result, but took so long that the test could time out on a busy peer,
-//! that result is accepted immediately. Otherwise the scheduler waits for the peer's result, so that
-//! the check cannot hide a hang. If the check fails, the test fails even if it passes on the peer.
+//! If the check has the expected result, but took so long that the test could time out on a busy
+//! peer, that result is accepted immediately. Otherwise the scheduler waits for the peer's result,
+//! so that the check cannot hide a hang. If the check fails, the test fails even if it passes on
+//! the peer.
 
 use std::time::{Duration, Instant};
 
@@ -166,8 +167,8 @@ impl SchedulerCore {
         }
     }
 
-    /// Accepts the results of failed early checks, because the run is stopping and won't wait for the
-    /// peers' results.
+    /// Accepts the results of failed early checks, because the run is stopping and won't wait for
+    /// the peers' results.
     pub(super) fn count_failed_early_checks(&mut self, effects: &mut Vec<Effect>) {
         let mut failed = Vec::new();
         for (&index, check) in &self.early_checks {
@@ -184,7 +185,8 @@ impl SchedulerCore {
         }
     }
 
-    /// Withdraws a test from its peer, and uses its finished early check as the test's first result.
+    /// Withdraws a test from its peer, and uses its finished early check as the test's first
+    /// result.
     fn count_early_check(&mut self, index: TestIndex, watched: LeaseId, effects: &mut Vec<Effect>) {
         self.withdraw(watched);
         effects.push(Effect::Tell(AggregatorMsg::Left(self.table.id(index))));

@@ -104,8 +104,8 @@ impl ExecutorTable {
         !self.working().any(|executor| executor.fits(constraint))
     }
 
-    /// Whether a test must not go to this executor because it is marked ALONE. A peer's other clients would disturb
-    /// such a test, so it only goes to a peer if this machine cannot run it.
+    /// Whether a test must not go to this executor because it is marked ALONE. A peer's other
+    /// clients would disturb such a test, so it only goes to a peer if this machine cannot run it.
     pub(super) fn is_kept_from(
         &self,
         executor: &ExecutorState,
@@ -262,8 +262,9 @@ impl ExecutorState {
     /// Whether the executor can accept a check or a repeat now. The rest stay queued for whichever
     /// machine has room first.
     pub(super) fn has_room_for_cross_check(&self) -> bool {
-        // While this machine also has ordinary tests leased, allow two checks per slot. A slot that finishes a
-        // check then finds the next one already queued, instead of starting an ordinary test.
+        // While this machine also has ordinary tests leased, allow two checks per slot. A slot that
+        // finishes a check then finds the next one already queued, instead of starting an ordinary
+        // test.
         let rounds = 1 + usize::from(self.is_local() && self.live() > self.cross_checks);
         self.has_room() && self.cross_checks < rounds * self.slots()
     }

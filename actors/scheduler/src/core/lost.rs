@@ -4,17 +4,20 @@
 //! this machine, as it would without peers. If it cannot, it gets one more attempt with a peer to
 //! itself, so that a test that only ran beside the culprit can pass.
 //!
-//! **An idle local slot doesn't wait for a silent peer.** If a local slot is idle, the run drops a peer
-//! after three seconds of silence, provided that this machine can run the peer's tests or the peer has
-//! none left. The peer can rejoin. In all other cases, and for workers, the timeout is ten seconds.
+//! **An idle local slot doesn't wait for a silent peer.** If a local slot is idle, the run drops a
+//! peer after three seconds of silence, provided that this machine can run the peer's tests or the
+//! peer has none left. The peer can rejoin. In all other cases, and for workers, the timeout is ten
+//! seconds.
 //!
-//! - While all local slots are busy, a silent peer that holds a grouped test blocks that group for ten seconds. If
-//!   the group is the run's critical path, this exceeds the overhead limit in docs/design/cross-checks.md.
-//! - TCP's retransmissions can turn a two-second outage into three seconds of silence, so the peer may
-//!   be dropped and a long test restarted.
+//! - While all local slots are busy, a silent peer that holds a grouped test blocks that group for
+//!   ten seconds. If the group is the run's critical path, this exceeds the overhead limit in
+//!   docs/design/cross-checks.md.
+//! - TCP's retransmissions can turn a two-second outage into three seconds of silence, so the peer
+//!   may be dropped and a long test restarted.
 //!
-//! A test that is passed on among peers that have all gone down is only charged with one loss, because none of them
-//! reports its start. That also spares a test that takes a peer down before that report, which takes about 60 ms.
+//! A test that is passed on among peers that have all gone down is only charged with one loss,
+//! because none of them reports its start. That also spares a test that takes a peer down before
+//! that report, which takes about 60 ms.
 
 use std::time::Instant;
 

@@ -8,10 +8,11 @@
 //! A peer may take any time to start a test, because of other clients, a permit or a setup. So this
 //! machine relies on no estimate, and takes back any test that a peer has not started in time.
 //!
-//! An idle local slot takes back a test that a peer has not started within 0.3 seconds. Any setup for
-//! the test continues on the peer. HEAVY, grouped and long tests are taken back even while this machine
-//! has other tests to run, since starting them last would prolong the run. A test may also be moved if
-//! the peer has started it but not yet reported the start. The peer's result is then ignored.
+//! An idle local slot takes back a test that a peer has not started within 0.3 seconds. Any setup
+//! for the test continues on the peer. HEAVY, grouped and long tests are taken back even while this
+//! machine has other tests to run, since starting them last would prolong the run. A test may also
+//! be moved if the peer has started it but not yet reported the start. The peer's result is then
+//! ignored.
 
 use std::collections::{BTreeMap, BinaryHeap};
 use std::time::{Duration, Instant};

@@ -84,8 +84,8 @@ pub(super) struct RequeuedTest {
     position: Position,
 }
 
-/// The sort key within a queue section. Routine checks sort last, grouped by cause. Reruns sort longest
-/// first, and all other tests in order of arrival.
+/// The sort key within a queue section. Routine checks sort last, grouped by cause. Reruns sort
+/// longest first, and all other tests in order of arrival.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Position {
     routine_cause: Option<CauseKey>,
@@ -223,8 +223,8 @@ impl RequeuedTests {
         self.queue[section as usize].values().copied()
     }
 
-    /// Returns the queued routine checks for `routine_cause`. With `None`, returns the doubtful checks
-    /// and the repeats.
+    /// Returns the queued routine checks for `routine_cause`. With `None`, returns the doubtful
+    /// checks and the repeats.
     pub(super) fn queued_checks(
         &self,
         routine_cause: Option<CauseKey>,
@@ -296,8 +296,8 @@ impl SchedulerCore {
     ) -> bool {
         let start = self.requeued.skip_refused(id, section);
         let queued = self.requeued.queue[section as usize].range((start, Unbounded));
-        // Routine checks sort last, can be numerous and only run locally, so a peer's search stops at
-        // the first one.
+        // Routine checks sort last, can be numerous and only run locally, so a peer's search stops
+        // at the first one.
         let is_local = self.executors.is_local(id);
         let next = queued
             .take_while(|(position, _)| is_local || position.routine_cause.is_none())
@@ -402,7 +402,8 @@ impl SchedulerCore {
         }
         if let RequeueReason::CrossCheck(held) = reason {
             if self.stop_state.has_begun() && held.original.only_counts_locally() {
-                // The peer's result needed local confirmation, so discard it. The test is reported as not run.
+                // The peer's result needed local confirmation, so discard it. The test is reported
+                // as not run.
                 return;
             }
             let finding = (!held.original.as_expected()).then_some(CrossCheckFinding::Unconfirmed);

@@ -1,5 +1,5 @@
-//! Retries tests with unexpected outcomes. A test that has the expected outcome in a rerun is flaky;
-//! one that never does has failed.
+//! Retries tests with unexpected outcomes. A test that has the expected outcome in a rerun is
+//! flaky; one that never does has failed.
 //!
 //! Reruns are scheduled once no other test is queued. By then a slot is free anyway, any transient
 //! interference may be over, and an engine that fails everything has been detected before time is
@@ -163,8 +163,8 @@ impl SchedulerCore {
             let text = format!("no more reruns: {unexpected} tests failed (--rerun-failures-max)");
             effects.push(Effect::notice(text));
             for index in self.requeued.open(QueueSection::Reruns) {
-                // Let reruns that have started on this machine finish, because killing a test may leave
-                // files in the checkout.
+                // Let reruns that have started on this machine finish, because killing a test may
+                // leave files in the checkout.
                 let lease = self
                     .requeued
                     .get(index)

@@ -245,7 +245,8 @@ impl TestStateTable {
             .any(|(constraint, queue)| !queue.is_empty() && predicate(*constraint))
     }
 
-    /// Returns the number of queued tests, excluding ALONE tests and those that are blocked by their group.
+    /// Returns the number of queued tests, excluding ALONE tests and those that are blocked by
+    /// their group.
     pub(super) fn ready(&self, is_free: impl Fn(MutexGroup) -> bool) -> usize {
         let later =
             |(constraint, queue): (&ConcurrencyConstraint, &VecDeque<TestIndex>)| match constraint
@@ -364,9 +365,10 @@ impl TestStateTable {
     }
 }
 
-/// Restrictions on what may run concurrently with a test. Only a few HEAVY tests run at a time per machine, only
-/// one serial test per network namespace, and only one test of a group in the whole run. An ALONE test has its
-/// executor to itself. A test's suite and build may also restrict which executors can run it.
+/// Restrictions on what may run concurrently with a test. Only a few HEAVY tests run at a time per
+/// machine, only one serial test per network namespace, and only one test of a group in the whole
+/// run. An ALONE test has its executor to itself. A test's suite and build may also restrict which
+/// executors can run it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ConcurrencyConstraint {
     pub(super) heavy: bool,

@@ -131,8 +131,8 @@ impl<'a> CommitTester<'a> {
                 .collect(),
             sources: plan.build_matrix.test_sources(),
             settings: test_target.settings_files(),
-            // Use the plan's engine rather than the configured path, because `--outdir` can select the
-            // engine of another build.
+            // Use the plan's engine rather than the configured path, because `--outdir` can select
+            // the engine of another build.
             shell: test_target
                 .engine()
                 .and(plan.build_matrix.main_engine().into_path())

@@ -123,7 +123,8 @@ pub fn main(
         (Some(typed), _) => Some(typed),
         (None, configured) => configured.filter(|shell| shell != Path::new(BUILTIN)),
     };
-    // Prefer CTest to guessing an engine and a test folder, because CTest knows how to run the project's tests.
+    // Prefer CTest to guessing an engine and a test folder, because CTest knows how to run the
+    // project's tests.
     if project.ctest_build.is_some()
         && !project.has_known_tests()
         && project.shells.is_empty()
@@ -283,8 +284,8 @@ struct Project {
     wpt: Option<PathBuf>,
     /// The programs that may be the engine and are safe to run, the likeliest first.
     shells: Vec<PathBuf>,
-    /// Other programs whose names suggest an engine. They are only suggested to the user, because they
-    /// may be unsafe to run, or have failed the probe.
+    /// Other programs whose names suggest an engine. They are only suggested to the user, because
+    /// they may be unsafe to run, or have failed the probe.
     guesses: Vec<PathBuf>,
     /// All other executables, except for scripts.
     binaries: Vec<PathBuf>,
@@ -301,8 +302,8 @@ struct Project {
     has_users_test262: bool,
     /// Whether the engine has a host file.
     has_host: bool,
-    /// Whether that file passes the extra flags. The project's own suites need them in `runner.toml`
-    /// instead, since those don't use a host.
+    /// Whether that file passes the extra flags. The project's own suites need them in
+    /// `runner.toml` instead, since those don't use a host.
     has_flags_in_host: bool,
     /// Whether most files in `test` or `tests` are JavaScript.
     has_javascript_tests: bool,
@@ -339,7 +340,8 @@ impl Project {
                 paths.push(entry.into_path());
             }
         }
-        // Sort symlinks to directories last, so that a checkout in the project is preferred to a link to it.
+        // Sort symlinks to directories last, so that a checkout in the project is preferred to a
+        // link to it.
         paths.sort_by_cached_key(|path| {
             let is_linked_dir = path.is_symlink() && path.is_dir();
             (is_linked_dir, path.iter().count(), path.clone())
@@ -367,7 +369,8 @@ impl Project {
             (is_debug(shell), preference)
         };
         project.shells.sort_by_key(rank);
-        // A project with test262 must have an engine, so suggest its binaries even if none is named like an engine.
+        // A project with test262 must have an engine, so suggest its binaries even if none is named
+        // like an engine.
         if project.test262.is_some() && !project.may_have_engine() {
             project.guesses = project.binaries.iter().take(MAX_GUESSES).cloned().collect();
         }
@@ -436,7 +439,8 @@ impl Project {
             return Ok(None);
         }
         if !self.needs_host() {
-            // The project's own tests need no host, so a failed probe only means that none is saved.
+            // The project's own tests need no host, so a failed probe only means that none is
+            // saved.
             let probed = self
                 .has_javascript_tests
                 .then(|| self.host_for(&shell, environment));
@@ -680,8 +684,8 @@ fn jsc_expectations(checkout: &Path) -> Option<PathBuf> {
     paths.find(|path| path.is_file())
 }
 
-/// Returns the test262 commit that Boa's configuration file pins. Errors are ignored, because a test
-/// run reports an invalid file.
+/// Returns the test262 commit that Boa's configuration file pins. Errors are ignored, because a
+/// test run reports an invalid file.
 fn boa_commit(list: &Path) -> Option<CommitHash> {
     let bytes = ReadRoot::default().read_decoded(list).ok()?;
     let mut keys: toml::Table = toml::from_slice(&bytes).ok()?;

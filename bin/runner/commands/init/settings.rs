@@ -128,8 +128,8 @@ fn print_lines(heading: &str, settings: &[Setting]) -> Result<(), CommandError> 
     Ok(print(&text)?)
 }
 
-/// Returns a path as the file has it. Users on other systems share the file, so the path has forward
-/// slashes and no `.exe`.
+/// Returns a path as the file has it. Users on other systems share the file, so the path has
+/// forward slashes and no `.exe`.
 fn portable(path: &Path) -> Value {
     let path = OperatingSystem::HOST.portable_program(path);
     Value::from(&*OperatingSystem::HOST.with_slashes(&path.to_string_lossy()))

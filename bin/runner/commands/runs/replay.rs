@@ -74,8 +74,8 @@ pub struct ReplayArgs {
     /// Show the changes since this run: in the HTML report, the job summary and --markdown, or else
     /// on standard output.
     ///
-    /// Without it, the HTML report uses the previous run with the same command line or, failing that, the same
-    /// configuration.
+    /// Without it, the HTML report uses the previous run with the same command line or, failing
+    /// that, the same configuration.
     #[arg(long, value_name = "RUN", help_heading = heading::REPORTS)]
     against: Option<RunRef>,
     /// Write both scores and the broken and fixed files to this file, as in the job summary.
@@ -300,8 +300,8 @@ fn reporters<'a>(
         reporters.add_matrix(matrix);
     }
     let mut rerun = reader.info().rerun.clone();
-    // The recorded command opens the HTML page of the store's latest run. Omit it when replaying a log
-    // file, which is not in the store.
+    // The recorded command opens the HTML page of the store's latest run. Omit it when replaying a
+    // log file, which is not in the store.
     if let Some(rerun) = &mut rerun
         && reader.number().is_none()
     {

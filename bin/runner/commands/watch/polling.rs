@@ -32,8 +32,8 @@ use super::keys::{KeyAction, Keyboard};
 const MIN_INTERVAL: Duration = Duration::from_millis(200);
 /// Polling each kind of file uses at most `1 / IDLE_FACTOR` of a processor.
 const IDLE_FACTOR: u32 = 10;
-/// An engine or library that has not changed for this long is assumed to be completely linked. Other
-/// files are written quickly, so they only have to be unchanged between two polls.
+/// An engine or library that has not changed for this long is assumed to be completely linked.
+/// Other files are written quickly, so they only have to be unchanged between two polls.
 const QUIET_TIME: Duration = Duration::from_millis(500);
 /// The depth below the test root at which a new suite has its `suite.toml`.
 const SUITE_DEPTH: usize = 2;

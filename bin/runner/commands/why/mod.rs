@@ -130,8 +130,9 @@ impl Inquiry<'_> {
             ..TestExplanation::default()
         };
         let searched = store.as_ref().map_or_default(|store| {
-            // Searching all records takes seconds, so only search the latest run if the name is misspelled. A
-            // deleted test is also missing from the tree, but unlike a misspelled name, it appears in the history.
+            // Searching all records takes seconds, so only search the latest run if the name is
+            // misspelled. A deleted test is also missing from the tree, but unlike a misspelled
+            // name, it appears in the history.
             let is_misspelled = tree.as_ref().is_ok_and(|tree| {
                 tree.names().is_empty()
                     && records::is_unknown_to_history(store, &test)

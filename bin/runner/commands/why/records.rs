@@ -212,8 +212,8 @@ fn deciding_options(run: &EventLogReader) -> BTreeSet<String> {
     for (name, value) in groups.into_iter().flatten() {
         let chooses_build =
             |option: &DeclaredOption| option.rule.chooses_build && option.key() == *name;
-        // Omit the options that select the build or variant, because only results of the same build and
-        // variant are compared anyway.
+        // Omit the options that select the build or variant, because only results of the same build
+        // and variant are compared anyway.
         if name != "variants" && !declared.iter().any(chooses_build) {
             options.insert(command_line(args_for_option(name, value, None)));
         }

@@ -317,7 +317,8 @@ impl Sample {
         texts.map(|text| self.project.root.join(text)).collect()
     }
 
-    /// Whether `rel_path` is sent with the engine, either directly or as the target of a symlink that is.
+    /// Whether `rel_path` is sent with the engine, either directly or as the target of a symlink
+    /// that is.
     fn engine_reaches(&self, rel_path: &Path) -> bool {
         let root = &self.project.root;
         let mut links = paths_in(root, false, 9);
@@ -327,7 +328,8 @@ impl Sample {
             || targets.any(|target| target != *root && root.join(rel_path).starts_with(target))
     }
 
-    /// Whether the engine names a relative path: it is in the engine's directory, or in an ignored one around that.
+    /// Whether the engine names a relative path: it is in the engine's directory, or in an ignored
+    /// one around that.
     fn engine_names(&self, rel_path: &Path) -> bool {
         let mut parts = self
             .engine

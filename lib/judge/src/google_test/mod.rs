@@ -4,21 +4,22 @@
 //! is needed. That is not always written, and lacks the reasons for skips and, in some versions,
 //! the failures of a suite's teardown, so the printed text is needed too.
 //!
-//! - Without a valid report of at most 16 MiB, the `[ OK ]` line is required. No report is used if the
-//!   binary wrote no JSON listing, or if the suite sets `GTEST_OUTPUT` or `--gtest_output`, or has
-//!   `unset-env = ["GTEST_OUTPUT"]`.
+//! - Without a valid report of at most 16 MiB, the `[ OK ]` line is required. No report is used if
+//!   the binary wrote no JSON listing, or if the suite sets `GTEST_OUTPUT` or `--gtest_output`, or
+//!   has `unset-env = ["GTEST_OUTPUT"]`.
 //! - If a test dies only because it can't write the report, as after `setuid`, it runs again
 //!   without one.
-//! - With repetitions, the report only covers the last one. Before GoogleTest 1.16, it omits failures in
-//!   a suite's setup or teardown, and before 1.12, also failures in a global environment. With a custom
-//!   printer, only the exit code shows these failures, so `main` must return the result of
-//!   `RUN_ALL_TESTS()`.
+//! - With repetitions, the report only covers the last one. Before GoogleTest 1.16, it omits
+//!   failures in a suite's setup or teardown, and before 1.12, also failures in a global
+//!   environment. With a custom printer, only the exit code shows these failures, so `main` must
+//!   return the result of `RUN_ALL_TESTS()`.
 //!
 //! `runner` lists the tests with the suite's flags and `--gtest_list_tests
 //! --gtest_output=json:FILE`. If that file is missing or damaged, the binary's output is read
-//! instead. A filter can't express `-`, `:` or `*` in a name, so `runner` replaces them with the wildcard `?`, and
-//! excludes the other tests that the filter then matches. Two tests may still run together if their names differ only
-//! at those positions, and the other name has `:`, `*` or `?` there.
+//! instead. A filter can't express `-`, `:` or `*` in a name, so `runner` replaces them with the
+//! wildcard `?`, and excludes the other tests that the filter then matches. Two tests may still run
+//! together if their names differ only at those positions, and the other name has `:`, `*` or `?`
+//! there.
 
 mod json;
 

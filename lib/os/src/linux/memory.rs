@@ -1,7 +1,7 @@
 //! The memory that trees of processes use, from `/proc`.
 //!
-//! - When a crashed test is rerun under a debugger for its stack trace, the debugger's own memory is
-//!   excluded from the limit. The memory of a `--command-prefix` is included.
+//! - When a crashed test is rerun under a debugger for its stack trace, the debugger's own memory
+//!   is excluded from the limit. The memory of a `--command-prefix` is included.
 //! - A warm engine is measured as a whole. If it exceeds the limit, it's replaced, and the test
 //!   runs again in a new process. Only the result of that second attempt is used.
 //!

@@ -257,8 +257,8 @@ impl ProcessLauncher {
             let is_unset = |unset: &String| OperatingSystem::HOST.is_same_variable(name, unset);
             if !launch.unset.iter().any(is_unset) {
                 match launch.dir {
-                    // Update PWD: some programs trust it, and an inherited value would make them write to the wrong
-                    // directory.
+                    // Update PWD: some programs trust it, and an inherited value would make them
+                    // write to the wrong directory.
                     Some(dir) if name == "PWD" => command.env(name, dir),
                     _ => command.env(name, value),
                 };

@@ -50,7 +50,8 @@ impl ProcessLimits {
 pub enum MemoryLimit {
     /// All of them count.
     All(u64),
-    /// The first process is a debugger, so the limit only applies to processes that run another program.
+    /// The first process is a debugger, so the limit only applies to processes that run another
+    /// program.
     Descendants(u64),
 }
 

@@ -20,8 +20,8 @@ use crate::request::{RedRun, RerunSelection, RunRequest};
 /// Returns the tests whose last result in the request's configurations is failed, flaky or not reached.
 ///
 /// # Errors
-/// Fails if the history cannot be read, or if none of the `suites` has run in these configurations. If
-/// `suites` is empty, a run of any suite is enough.
+/// Fails if the history cannot be read, or if none of the `suites` has run in these configurations.
+/// If `suites` is empty, a run of any suite is enough.
 pub fn in_history(
     descriptions: &[TreeDescription],
     suites: &[&str],
@@ -40,8 +40,9 @@ pub fn in_history(
         stored.extend(HistoryReader::open(&build.path)?.map(|reader| (build, reader)));
     }
 
-    // A run writes failures to the history with a delay, and the tests that it did not reach only when it
-    // ends. If the run was killed, the history may lack both, so read them from the run's record.
+    // A run writes failures to the history with a delay, and the tests that it did not reach only
+    // when it ends. If the run was killed, the history may lack both, so read them from the run's
+    // record.
     if let Some((started, mut killed)) = killed_run(descriptions, request) {
         let is_outdated = |id: &String| {
             stored.iter().any(|(build, reader)| {
@@ -109,8 +110,8 @@ pub fn in_history(
     })
 }
 
-/// Whether `test`, a result from the joint history of several builds, is superseded by a result in the
-/// history of the test's own build.
+/// Whether `test`, a result from the joint history of several builds, is superseded by a result in
+/// the history of the test's own build.
 fn has_later_result(
     test: &OutstandingTest,
     stored: &[(&BuildHistory, HistoryReader)],
@@ -123,9 +124,9 @@ fn has_later_result(
     Ok(false)
 }
 
-/// Returns the failures of the checkout's last run without `--rerun-failed`, which may have tested other
-/// builds. The failures are always listed in `last_run`, but are only selected for the rerun if that run had
-/// [the same engine and command](RedRun::is_taken_over) as the request.
+/// Returns the failures of the checkout's last run without `--rerun-failed`, which may have tested
+/// other builds. The failures are always listed in `last_run`, but are only selected for the rerun
+/// if that run had [the same engine and command](RedRun::is_taken_over) as the request.
 fn last_ordinary_run(
     descriptions: &[TreeDescription],
     builds: &[BuildHistory],
@@ -178,8 +179,8 @@ fn last_ordinary_run(
         {
             if is_taken_over {
                 red.is_taken_over = true;
-                // The settings may have changed since that run. If the failure's build is not among the
-                // selected builds, rerun the test in all of them.
+                // The settings may have changed since that run. If the failure's build is not among
+                // the selected builds, rerun the test in all of them.
                 for build in same_build.map_or(builds, std::slice::from_ref) {
                     red.here.insert(build.id_in_run(&id));
                     selection
@@ -198,11 +199,11 @@ fn last_ordinary_run(
     Ok(selection)
 }
 
-/// Returns the start time (in Unix seconds) and the tests to rerun of the last run without `--rerun-failed`,
-/// if that run was killed.
+/// Returns the start time (in Unix seconds) and the tests to rerun of the last run without
+/// `--rerun-failed`, if that run was killed.
 ///
-/// Returns `None` unless that run has the same configuration or rerun command as the request. Runs in
-/// progress and unreadable records are ignored.
+/// Returns `None` unless that run has the same configuration or rerun command as the request. Runs
+/// in progress and unreadable records are ignored.
 fn killed_run(
     descriptions: &[TreeDescription],
     request: &RunRequest,
@@ -225,8 +226,8 @@ fn killed_run(
     (reader.state() == RunState::Cut).then_some((started, tests))
 }
 
-/// Returns the paths at which a checkout may have history files: in the cache, and in the builds under `out`
-/// and `out.gn`.
+/// Returns the paths at which a checkout may have history files: in the cache, and in the builds
+/// under `out` and `out.gn`.
 fn usual_history_files(request: &RunRequest) -> BTreeSet<PathBuf> {
     let mut files = BTreeSet::from_iter(history::file_path_in_cache(request));
     if request.test_target.layout != TreeLayout::Plain {
@@ -298,8 +299,8 @@ fn read_record(reader: &mut EventLogReader) -> Result<RerunSelection, RecordErro
                 }
             }
             EventKind::RunFinished(end) => {
-                // The end of a log lists the stable ids of the tests that did not run. Use those ids rather
-                // than deriving them from the tests' names below.
+                // The end of a log lists the stable ids of the tests that did not run. Use those
+                // ids rather than deriving them from the tests' names below.
                 in_flight.retain(|test| cases.stable_id(*test).is_none());
                 last.unrun
                     .extend(end.not_run.iter().filter_map(|test| cases.stable_id(*test)));

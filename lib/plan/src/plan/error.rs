@@ -146,7 +146,8 @@ pub enum PlanError {
         configuration: String,
         /// The other configurations in the history.
         others: Vec<String>,
-        /// The command that reruns the last run's failures, if they occurred in another configuration.
+        /// The command that reruns the last run's failures, if they occurred in another
+        /// configuration.
         last_command: Option<String>,
     },
     /// There is nowhere to store run records.
@@ -160,8 +161,8 @@ pub enum PlanError {
         "no test failed in {0}, but it ended early, and its log does not list the tests that did not run"
     )]
     UnknownRest(String),
-    /// No selected test needs a rerun. This only counts as a failure if there are omissions: tests that may
-    /// need a rerun, but that this run cannot include.
+    /// No selected test needs a rerun. This only counts as a failure if there are omissions: tests
+    /// that may need a rerun, but that this run cannot include.
     #[error("No tests to rerun{}", what_is_left(.0))]
     NothingToRerun(Vec<RunOmission>),
 }

@@ -1,9 +1,10 @@
 //! `--fetch`: checks out the commit of test262 that the settings pin.
 //!
-//! The checkout is never forced, so git itself protects uncommitted changes. This module also protects local
-//! commits, and recovers from an interrupted checkout. For recovery, a *journal* file in `.git`
-//! contains the hashes of the target commit and of the previous one, if any, while git updates the
-//! working tree. It is empty otherwise, and is also the lock that serializes fetches.
+//! The checkout is never forced, so git itself protects uncommitted changes. This module also
+//! protects local commits, and recovers from an interrupted checkout. For recovery, a *journal*
+//! file in `.git` contains the hashes of the target commit and of the previous one, if any, while
+//! git updates the working tree. It is empty otherwise, and is also the lock that serializes
+//! fetches.
 
 use std::collections::HashSet;
 use std::fs::{self, File};
@@ -22,7 +23,8 @@ use super::GitClient;
 use super::pins::{FETCH_JOURNAL, NULL_COMMIT, checked_out_commit, pinned_test262};
 use crate::request::RunRequest;
 
-/// The git ref that points to the last fetched commit, so that this commit is not mistaken for a local one.
+/// The git ref that points to the last fetched commit, so that this commit is not mistaken for a
+/// local one.
 const FETCHED_REF: &str = "refs/flotilla/fetched";
 /// The size in bytes of which every file system's blocks are a multiple.
 const MIN_BLOCK_SIZE: usize = 512;
@@ -123,7 +125,8 @@ pub fn pinnable_commit(dir: &Path, request: &RunRequest) -> Option<CommitHash> {
     commit.try_into().ok()
 }
 
-/// Returns the reason why `--fetch` must not modify `dir`, if there is one. `dir` must be canonical.
+/// Returns the reason why `--fetch` must not modify `dir`, if there is one. `dir` must be
+/// canonical.
 fn why_untouchable(dir: &Path, request: &RunRequest) -> Option<&'static str> {
     let root = &request.test_target.root;
     if dir == root
@@ -141,7 +144,8 @@ fn why_untouchable(dir: &Path, request: &RunRequest) -> Option<&'static str> {
     {
         return Some("belongs to a submodule");
     }
-    // A `.git` that is a file or a link refers to a repository that is shared with another checkout.
+    // A `.git` that is a file or a link refers to a repository that is shared with another
+    // checkout.
     let has_own_repository = dir
         .join(".git")
         .symlink_metadata()
@@ -194,8 +198,8 @@ impl LockedCheckout<'_> {
         if !is_new && self.has_local_commits(commit) {
             return Err(FetchError::LocalCommits(self.shown.clone()));
         }
-        // Check for conflicts with local changes before writing the journal. Otherwise the next fetch would
-        // treat a rejected checkout as an interrupted one.
+        // Check for conflicts with local changes before writing the journal. Otherwise the next
+        // fetch would treat a rejected checkout as an interrupted one.
         let head = self.query(&["rev-parse", "--verify", "HEAD"]);
         if head.is_some() {
             self.query(&["update-index", "--refresh"]);
@@ -214,7 +218,8 @@ impl LockedCheckout<'_> {
         self.finish(commit)
     }
 
-    /// Downloads a commit. The fetch is only shallow in a new or shallow repository, so a full clone stays full.
+    /// Downloads a commit. The fetch is only shallow in a new or shallow repository, so a full
+    /// clone stays full.
     fn download(&self, commit: &CommitHash, is_new: bool) -> Result<(), FetchError> {
         let remote = match self.query(&["remote", "get-url", "origin"]) {
             Some(_) => "origin",
@@ -238,7 +243,8 @@ impl LockedCheckout<'_> {
             "--glob=refs/*",
             commit.as_str(),
         ]);
-        // The commits in `.git/shallow` were downloaded, so they are not local even if no ref points to them.
+        // The commits in `.git/shallow` were downloaded, so they are not local even if no ref
+        // points to them.
         let downloaded = fs::read_to_string(self.git_file("shallow")).unwrap_or_default();
         String::from_utf8_lossy(&unreachable.unwrap_or_default())
             .lines()
@@ -264,9 +270,10 @@ impl LockedCheckout<'_> {
 
     /// Finishes an interrupted move from the `previous` commit to `commit`.
     ///
-    /// Git sees the files that the interrupted checkout wrote as local changes, so they are staged first. Git
-    /// then accepts the files that match `commit`, and still refuses to overwrite a file with other changes.
-    /// No other path is touched: staging an untracked secret would send it to peers.
+    /// Git sees the files that the interrupted checkout wrote as local changes, so they are staged
+    /// first. Git then accepts the files that match `commit`, and still refuses to overwrite a file
+    /// with other changes. No other path is touched: staging an untracked secret would send it to
+    /// peers.
     fn recover(&self, commit: &CommitHash, previous: Option<CommitHash>) -> Result<(), FetchError> {
         remove_if_present(&self.git_file("index.lock"))?;
         if self.has_local_commits(commit) {
@@ -333,11 +340,12 @@ impl LockedCheckout<'_> {
         self.dir.join(".git").join(name)
     }
 
-    /// Runs git in the foreground, where it can show its progress and errors, and clean up after Ctrl-C.
+    /// Runs git in the foreground, where it can show its progress and errors, and clean up after
+    /// Ctrl-C.
     fn run(&self, args: &[&str]) -> Result<(), FetchError> {
         let mut command = self.command(args);
-        // Git inherits the locked journal as its standard input, so the lock is held until git exits, even if
-        // this process is killed.
+        // Git inherits the locked journal as its standard input, so the lock is held until git
+        // exits, even if this process is killed.
         command
             .stdin(self.lock.file().try_clone()?)
             .stdout(io::stderr());
@@ -369,8 +377,8 @@ impl LockedCheckout<'_> {
     }
 
     fn command(&self, args: &[&str]) -> Command {
-        // Specify the repository explicitly. If its `.git` is incomplete, git would otherwise search the
-        // parent directories and operate on the project's own repository.
+        // Specify the repository explicitly. If its `.git` is incomplete, git would otherwise
+        // search the parent directories and operate on the project's own repository.
         let location = GitLocation {
             git_dir: self.dir.join(".git"),
             work_tree: self.dir.to_owned(),

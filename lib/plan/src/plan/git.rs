@@ -143,7 +143,8 @@ impl<'a> GitClient<'a> {
         for dir in &suites {
             match repository_of(dir) {
                 Some(repository) if repository == top => {
-                    // Git fails when listing the ignored files below a directory that is itself ignored.
+                    // Git fails when listing the ignored files below a directory that is itself
+                    // ignored.
                     if self.manages(dir)? {
                         nested.extend(self.ignored(dir)?);
                     }
@@ -336,9 +337,9 @@ impl<'a> GitClient<'a> {
         {
             return true;
         }
-        // In a shallow clone, the pinned commit may be an ancestor that was cut off, so compare commit dates.
-        // Use the clone's oldest commit rather than HEAD, which may be a recent local commit on an outdated
-        // base.
+        // In a shallow clone, the pinned commit may be an ancestor that was cut off, so compare
+        // commit dates. Use the clone's oldest commit rather than HEAD, which may be a recent local
+        // commit on an outdated base.
         if !self.is_shallow(checkout) {
             return false;
         }
@@ -353,16 +354,16 @@ impl<'a> GitClient<'a> {
         if !is_submodule {
             return false;
         }
-        // The pinned commit is not in the clone. It cannot be newer than the superproject's commit that last
-        // changed the pin, so compare with that commit's date.
+        // The pinned commit is not in the clone. It cannot be newer than the superproject's commit
+        // that last changed the pin, so compare with that commit's date.
         let name = checkout.file_name().unwrap_or_default().to_string_lossy();
         let project = checkout.with_file_name("");
         if is_newer_than(self.commit_time(&project, &["--", &name])) {
             return true;
         }
-        // If the superproject is shallow too, its oldest commit appears to add every file, so the date of the
-        // pin may be unknown. In that case, assume that the submodule is ahead if it contains its remote's
-        // default branch.
+        // If the superproject is shallow too, its oldest commit appears to add every file, so the
+        // date of the pin may be unknown. In that case, assume that the submodule is ahead if it
+        // contains its remote's default branch.
         let is_undated = self.is_shallow(&project)
             && self
                 .commit_time(&project, &["--min-parents=1", "--", &name])

@@ -1,4 +1,5 @@
-//! Reports the last run's failures that `--rerun-failed` does not rerun, so that none is dropped silently.
+//! Reports the last run's failures that `--rerun-failed` does not rerun, so that none is dropped
+//! silently.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -31,11 +32,12 @@ impl RerunningTests {
     }
 }
 
-/// Reports the failures of `run` that match the TESTS arguments, but that the rerun does not include.
+/// Reports the failures of `run` that match the TESTS arguments, but that the rerun does not
+/// include.
 ///
-/// Tests that have since been deleted or skipped are printed. Failures in other configurations or variants
-/// are returned as an omission, which fails the run. If the user explicitly selected a build or variants,
-/// those failures only cause a notice.
+/// Tests that have since been deleted or skipped are printed. Failures in other configurations or
+/// variants are returned as an omission, which fails the run. If the user explicitly selected a
+/// build or variants, those failures only cause a notice.
 ///
 /// # Errors
 /// The tree cannot be read.
@@ -61,7 +63,8 @@ pub fn review(
         ids.retain(|id| named.matches(TestIdParts::new(id).path, |_| ()));
     }
     let gone = if run.is_taken_over {
-        // These tests are rerun in the currently configured variants, so compare paths and ignore the variant.
+        // These tests are rerun in the currently configured variants, so compare paths and ignore
+        // the variant.
         let paths = here.drain(..).map(|id| TestIdParts::new(id).path);
         paths
             .filter(|path| !rerunning.paths.contains(*path))
@@ -70,7 +73,8 @@ pub fn review(
         extract_gone(setup, &mut here, &mut elsewhere)
     };
 
-    // With `--exclude`, a filter or a shard, a test may just be deselected, so do not report it as deleted.
+    // With `--exclude`, a filter or a shard, a test may just be deselected, so do not report it as
+    // deleted.
     let selection = &request.selection;
     let is_narrowed =
         !selection.exclude.is_empty() || !selection.filters.is_empty() || selection.shard.is_some();
@@ -98,8 +102,8 @@ pub fn review(
     Ok(None)
 }
 
-/// Removes the ids of deleted or skipped tests from `here` and `elsewhere`, and returns the tests' names. A
-/// test is kept if it is unclear whether it still exists.
+/// Removes the ids of deleted or skipped tests from `here` and `elsewhere`, and returns the tests'
+/// names. A test is kept if it is unclear whether it still exists.
 fn extract_gone<'a>(
     mut setup: TreeSetup,
     here: &mut Vec<&'a String>,
@@ -118,8 +122,8 @@ fn extract_gone<'a>(
     match setup.open(RepeatSettings::Once) {
         Ok(tests) => {
             let runnable: HashSet<u64> = tests.entries().map(|entry| entry.history_key).collect();
-            // A test that is skipped in this configuration may run in another, so only remove a failure from
-            // `elsewhere` if its test was deleted.
+            // A test that is skipped in this configuration may run in another, so only remove a
+            // failure from `elsewhere` if its test was deleted.
             let existing: HashSet<String> =
                 tests.trees().flat_map(TestTree::selected_names).collect();
             let is_deleted = |name: &str| {

@@ -13,8 +13,8 @@ use super::setup::TreeSetup;
 use crate::history::file_path_in_build;
 use crate::request::RunRequest;
 
-/// Returns the most recently tested builds as a comma-separated value for `outdir`. Returns `None` unless the
-/// checkout has several builds and no setting selects one.
+/// Returns the most recently tested builds as a comma-separated value for `outdir`. Returns `None`
+/// unless the checkout has several builds and no setting selects one.
 pub fn latest_builds(request: &RunRequest) -> Option<String> {
     if request.test_target.layout != TreeLayout::V8
         || request.origins.chooses_build(Origin::CommandLine)
@@ -32,8 +32,9 @@ pub fn latest_builds(request: &RunRequest) -> Option<String> {
     Some(found.join(","))
 }
 
-/// Returns when a build was last tested. The record of a run of several builds is not stored in any of them,
-/// so this also reads the build's history, where such a run stores the same start time for each build.
+/// Returns when a build was last tested. The record of a run of several builds is not stored in any
+/// of them, so this also reads the build's history, where such a run stores the same start time for
+/// each build.
 fn last_run_in(build: &Path) -> Option<SystemTime> {
     let history = file_path_in_build(build);
     let recorded = RecordStore::beside(&history)

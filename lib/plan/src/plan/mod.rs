@@ -151,7 +151,8 @@ fn conclude_rerun(
         rerun::print_other_configurations(last);
     }
     omissions.extend(rerun::unlisted_rest(last));
-    // Only `runner bisect` sets `keeps_reports`, and the last run's other failures are irrelevant to it.
+    // Only `runner bisect` sets `keeps_reports`, and the last run's other failures are irrelevant
+    // to it.
     if intent == PlanIntent::Run && !request.outputs.keeps_reports {
         let rerunning = plan
             .as_ref()
@@ -258,8 +259,8 @@ impl TestPlan {
             .is_some_and(RerunSelection::is_empty)
         {
             if matches!(intent, PlanIntent::Run | PlanIntent::Check) {
-                // Reject an ineffective option such as `--outdir`, or the empty rerun would make that build
-                // look green.
+                // Reject an ineffective option such as `--outdir`, or the empty rerun would make
+                // that build look green.
                 select(&mut setup.options, request, &snapshot);
                 let build_matrix = setup.open(request.policy.command.repeats)?;
                 build_matrix
@@ -283,8 +284,9 @@ impl TestPlan {
         }
         let selectors = select(&mut setup.options, request, &snapshot);
         let build_matrix = open(&setup, request, &selectors, intent)?;
-        // A run of a whole suite needs the whole history, so load it in the background while the suite is
-        // listed. Other runs list their tests first, so that they can load only the results of those tests.
+        // A run of a whole suite needs the whole history, so load it in the background while the
+        // suite is listed. Other runs list their tests first, so that they can load only the
+        // results of those tests.
         let keeps_history = intent == PlanIntent::Run && !request.policy.no_history;
         let opens_history_first = build_matrix.has_whole_suite();
         if keeps_history && opens_history_first {
@@ -382,10 +384,12 @@ impl TestPlan {
         ))
     }
 
-    /// Warns about suite checkouts that are not at their pinned commit, or fails if the run would write expectations.
+    /// Warns about suite checkouts that are not at their pinned commit, or fails if the run would
+    /// write expectations.
     ///
-    /// A checkout that may lack some of the pinned tests is also recorded as an omission. That is unnecessary
-    /// if the user named each test individually, because a missing test is then an error anyway.
+    /// A checkout that may lack some of the pinned tests is also recorded as an omission. That is
+    /// unnecessary if the user named each test individually, because a missing test is then an
+    /// error anyway.
     fn check_pins(&mut self, request: &RunRequest) -> Result<(), PlanError> {
         for stale in stale_checkouts(&self.for_run.submodules, request) {
             if request.outputs.reports.write_expectations.is_some() {
@@ -438,8 +442,8 @@ impl TestPlan {
         Ok(())
     }
 
-    /// Returns the error for a rerun that has no tests. It lists the omissions, because the earlier failures
-    /// may be in suites that cannot run.
+    /// Returns the error for a rerun that has no tests. It lists the omissions, because the earlier
+    /// failures may be in suites that cannot run.
     fn nothing_to_rerun(&self, request: &RunRequest) -> PlanError {
         let omissions = omitted::omissions(&self.build_matrix, &request.selection, &self.selectors);
         PlanError::NothingToRerun([omissions, self.for_run.omissions.clone()].concat())

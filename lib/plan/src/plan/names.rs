@@ -13,9 +13,9 @@ pub struct VariantSelectors {
     /// Maps a test name or pattern to the [variations](TestName::has_variation) that follow it in
     /// parentheses, such as `stress` in `mjsunit/a (stress)`.
     limits: BTreeMap<String, BTreeSet<String>>,
-    /// The ambiguous arguments: `a (stress)` may be both a test's literal name and the test `a` in the
-    /// variant `stress`. The second meaning takes precedence, so these arguments do not select the literal
-    /// name.
+    /// The ambiguous arguments: `a (stress)` may be both a test's literal name and the test `a` in
+    /// the variant `stress`. The second meaning takes precedence, so these arguments do not select
+    /// the literal name.
     shadowed: BTreeSet<String>,
     /// The run's variants.
     variants: Vec<String>,
@@ -62,7 +62,8 @@ impl VariantSelectors {
         });
     }
 
-    /// Whether a test may run in the variant and mode in `name`, given the `selectors` that match the test.
+    /// Whether a test may run in the variant and mode in `name`, given the `selectors` that match
+    /// the test.
     pub fn allow(&self, name: &TestName, selectors: &[impl AsRef<str>]) -> bool {
         let allows = |text: &str| match self.limits.get(text) {
             Some(limits) => limits.iter().any(|wanted| self.has_variation(name, wanted)),
@@ -102,7 +103,8 @@ impl VariantSelectors {
             .into_iter()
             .flat_map(|build| build.variants)
             .collect();
-        // For each argument of the form `name (variation)`, whether a matching test has that variation.
+        // For each argument of the form `name (variation)`, whether a matching test has that
+        // variation.
         let mut is_found = BTreeMap::new();
         let mut literal = BTreeSet::new();
         for name in build_matrix

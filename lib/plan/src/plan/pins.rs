@@ -1,16 +1,17 @@
-//! Detects suite checkouts that are not at their pinned commit, for example after a `git pull` in the
-//! project. Updating the known failures from an outdated checkout would delete the lines of the tests that it
-//! lacks.
+//! Detects suite checkouts that are not at their pinned commit, for example after a `git pull` in
+//! the project. Updating the known failures from an outdated checkout would delete the lines of the
+//! tests that it lacks.
 //!
 //! A checkout that `--fetch` has not finished is stale too, whichever commit its HEAD names.
 //!
-//! A submodule is pinned by the git index, and the test262 checkout by the setting `test262-commit`. Updating
-//! the known failures is also rejected when replaying a run that tested another commit. An empty submodule
-//! does not fail a run that selects tests by part of their name, or by a glob across suites.
+//! A submodule is pinned by the git index, and the test262 checkout by the setting
+//! `test262-commit`. Updating the known failures is also rejected when replaying a run that tested
+//! another commit. An empty submodule does not fail a run that selects tests by part of their name,
+//! or by a glob across suites.
 //!
 //! Submodules are not checked in V8 and Node.js checkouts. Symlinks are followed to find a suite's
-//! submodules, except for symlinks inside test262, WPT and suites with a `list` command. A replay only checks
-//! a nested submodule if its parent is checked out.
+//! submodules, except for symlinks inside test262, WPT and suites with a `list` command. A replay
+//! only checks a nested submodule if its parent is checked out.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -30,7 +31,8 @@ pub(super) const FETCH_JOURNAL: &str = "flotilla-fetch";
 /// What a run records for a checkout that `--fetch` has not finished. Git uses it for "no commit".
 pub(super) const NULL_COMMIT: &str = "0000000000000000000000000000000000000000";
 
-/// Maps the path of each pinned checkout, relative to the project's repository, to the commit that a run tests.
+/// Maps the path of each pinned checkout, relative to the project's repository, to the commit that
+/// a run tests.
 pub type TestedCommits = BTreeMap<String, String>;
 
 /// A checkout whose tests are not those of its pinned commit.
@@ -49,7 +51,8 @@ pub enum StaleCheckout {
         update: String,
         /// The advice on how to pin the checked-out commit.
         repin: String,
-        /// Whether the checked-out commit is newer than the pinned one. Otherwise it may lack pinned tests.
+        /// Whether the checked-out commit is newer than the pinned one. Otherwise it may lack
+        /// pinned tests.
         is_ahead: bool,
     },
     /// `--fetch` was interrupted, has failed or is still running, so files may be missing, cut
@@ -70,8 +73,8 @@ pub enum StaleCheckout {
 }
 
 impl StaleCheckout {
-    /// Returns the omission for the pinned tests that this checkout may lack. Returns `None` for a recorded
-    /// run, and for a checkout that is newer than its pinned commit.
+    /// Returns the omission for the pinned tests that this checkout may lack. Returns `None` for a
+    /// recorded run, and for a checkout that is newer than its pinned commit.
     pub(super) fn omission(&self) -> Option<RunOmission> {
         let (Self::Unfinished { name }
         | Self::CheckedOut {

@@ -63,7 +63,8 @@ impl TestCaseProvider for SelectedCases {
 }
 
 /// Returns the `cases` that failed, were flaky or did not run last time, or `None` if there are
-/// none. With `prints_notices`, prints how many there are, and which random seeds and time zones are restored.
+/// none. With `prints_notices`, prints how many there are, and which random seeds and time zones
+/// are restored.
 pub fn select_for_rerun(
     cases: Arc<dyn TestCaseProvider>,
     last: &RerunSelection,
@@ -76,7 +77,8 @@ pub fn select_for_rerun(
     let mut keys = last.keys();
     let mut failed_count = failed.len();
     if last.last_run.is_taken_over {
-        // If a test failed in a variant that is no longer configured, rerun it in the configured variants.
+        // If a test failed in a variant that is no longer configured, rerun it in the configured
+        // variants.
         let absent = last.last_run.here.iter().filter(|id| !is_present(id));
         let paths = HashSet::<&str>::from_iter(absent.map(|id| TestIdParts::new(id).path));
         if !paths.is_empty() {
@@ -112,8 +114,8 @@ pub fn select_for_rerun(
     }))
 }
 
-/// Prints a notice if the recorded run's tests failed with other builds or options, because a passing rerun
-/// does not show that those failures are fixed.
+/// Prints a notice if the recorded run's tests failed with other builds or options, because a
+/// passing rerun does not show that those failures are fixed.
 pub fn print_other_configurations(last: &RerunSelection) {
     if !last.other_configurations.is_empty() {
         notice!(
@@ -129,7 +131,8 @@ pub fn unlisted_rest(last: &RerunSelection) -> Option<RunOmission> {
     last.is_incomplete.then(|| RunOmission::new("the tests that the earlier run never reached, which its log does not list (to run them, leave out --rerun-failed)", ExitCode::Failed))
 }
 
-/// Returns the message that lists the random seeds and time zones that a rerun restores, if there are any.
+/// Returns the message that lists the random seeds and time zones that a rerun restores, if there
+/// are any.
 fn restored_message<'a>(restored: impl Iterator<Item = &'a FailureConditions>) -> Option<String> {
     let mut values = BTreeSet::new();
     for FailureConditions { seed, zone } in restored {

@@ -76,12 +76,12 @@ pub(super) fn take_snapshot_in(
     Ok(Arc::new(snapshot))
 }
 
-/// Returns the random seed and time zone with which each test failed, so that the rerun can restore them. A
-/// seed or time zone that the request specifies takes precedence, and is not restored.
+/// Returns the random seed and time zone with which each test failed, so that the rerun can restore
+/// them. A seed or time zone that the request specifies takes precedence, and is not restored.
 fn restored(last: &RerunSelection, request: &RunRequest) -> HashMap<String, FailureConditions> {
     let has_seed = request.origins.of(key!(InvocationOptions.random_seed)) >= Origin::Environment;
-    // Expectation lists and expected files must describe normal runs, so do not restore a failure's time zone
-    // when updating them.
+    // Expectation lists and expected files must describe normal runs, so do not restore a failure's
+    // time zone when updating them.
     let outputs = &request.outputs;
     let has_zone = request.environment.text("TZ").is_some()
         || outputs.reports.write_expectations.is_some()

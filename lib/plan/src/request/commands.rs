@@ -1,8 +1,8 @@
 //! Converts a request back to command-line options, for suggested commands and for the run record.
 //!
-//! Suggested commands repeat the run's exclusions, but never show the environment variables for the `launch`
-//! and `remote` settings. If a run with `--local-jobs 0` got its only workers from those variables, the
-//! suggested command uses `--no-network` instead.
+//! Suggested commands repeat the run's exclusions, but never show the environment variables for the
+//! `launch` and `remote` settings. If a run with `--local-jobs 0` got its only workers from those
+//! variables, the suggested command uses `--no-network` instead.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -49,7 +49,8 @@ const UNCOMPARED_OPTIONS: [&str; 6] = [
     "no-fork-server",
 ];
 
-/// The key of `--env`. It is the only machine option that also affects local tests, because it can set their locale.
+/// The key of `--env`. It is the only machine option that also affects local tests, because it can
+/// set their locale.
 const SENT_VARIABLES: &str = "env";
 
 /// Environment variables, by name.
@@ -183,8 +184,9 @@ impl RunRequest {
         let suites = self.typed_among(&["test262", "wpt", "gtest"], here);
         args.extend(self.root_args(self.test_target.is_root_named || !suites.is_empty()));
         args.extend(self.source_args());
-        // Run records are stored in the build directory. `--test-root` can change the tree's layout, and
-        // therefore which build is found, so repeat it along with the options that select a build.
+        // Run records are stored in the build directory. `--test-root` can change the tree's
+        // layout, and therefore which build is found, so repeat it along with the options that
+        // select a build.
         let locates_records =
             |option: &DeclaredOption| option.rule.chooses_build || option.field == "test_root";
         args.extend(self.origins.typed().only(locates_records).args(here));
@@ -335,7 +337,8 @@ impl RunRequest {
         }
     }
 
-    /// Returns the build, suite, selection and invocation options that were given on the command line.
+    /// Returns the build, suite, selection and invocation options that were given on the command
+    /// line.
     fn result_affecting_values(&self) -> [NonDefaultOptions; 3] {
         let typed = || self.origins.typed();
         let builds = typed().in_group::<BuildOptions>();

@@ -26,7 +26,8 @@ pub struct SelectionSnapshot {
     pub facts: Arc<FilterContext>,
     /// The tests for `--rerun-failed`.
     pub rerun: Option<RerunSelection>,
-    /// The random seeds and time zones that a rerun restores from earlier failures, by the tests' stable ids.
+    /// The random seeds and time zones that a rerun restores from earlier failures, by the tests'
+    /// stable ids.
     pub restored: Arc<HashMap<String, FailureConditions>>,
 }
 
@@ -43,8 +44,8 @@ pub struct RerunSelection {
     pub is_incomplete: bool,
     /// The configurations in which the recorded run's tests failed, other than the request's.
     pub other_configurations: Vec<String>,
-    /// The run whose failures must each be rerun or reported: the specified recorded run, or else the last
-    /// run without `--rerun-failed`.
+    /// The run whose failures must each be rerun or reported: the specified recorded run, or else
+    /// the last run without `--rerun-failed`.
     pub last_run: RedRun,
 }
 

@@ -59,7 +59,8 @@ option_group! {
     /// Where tests run.
     #[command(next_help_heading = heading::OTHER_MACHINES)]
     pub struct MachineOptions {
-        /// Number of tests to run in parallel; auto or 0 means one per processor, and 50% half of that [default: auto].
+        /// Number of tests to run in parallel; auto or 0 means one per processor, and 50% half of
+        /// that [default: auto].
         #[arg(short, long, value_parser = parse_jobs, value_name = "N", help_heading = heading::EXECUTION)]
         pub jobs: Option<usize>,
 
@@ -68,8 +69,9 @@ option_group! {
         pub max_heavy_tests: Option<NonZeroUsize>,
 
         /// Distribute tests to peers (machines that run peerd and trust this one), even if that sends
-        /// them the project. Ignored files are only sent if they are beside the tests or the engine, or
-        /// your settings refer to them. Without this, peers only get the suites that need no consent.
+        /// them the project. Ignored files are only sent if they are beside the tests or the
+        /// engine, or your settings refer to them. Without this, peers only get the suites that
+        /// need no consent.
         #[arg(long, overrides_with = "no_network")]
         pub network: bool [clears "no-network"],
 
@@ -77,9 +79,10 @@ option_group! {
         #[arg(long, alias = "nonetwork", conflicts_with = "peer")]
         pub no_network: bool [clears "network", command_line_only],
 
-        /// Whether suites that need the project may run on other machines, which then get its files.
-        /// Ignored files are only sent if they are beside the tests or the engine, or your settings refer
-        /// to them. A suite.toml can override this [default: only if the run asks for other machines].
+        /// Whether suites that need the project may run on other machines, which then get its
+        /// files. Ignored files are only sent if they are beside the tests or the engine, or your
+        /// settings refer to them. A suite.toml can override this [default: only if the run asks
+        /// for other machines].
         #[arg(skip)]
         pub distribute: Option<bool> [key_only],
 

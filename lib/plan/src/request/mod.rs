@@ -69,8 +69,8 @@ pub struct RunRequest {
     pub machines: MachineOptions,
     /// Where results are reported.
     pub outputs: OutputOptions,
-    /// Where each setting came from. Suggested commands only repeat the settings from the command line,
-    /// because they will read the settings files and the environment themselves.
+    /// Where each setting came from. Suggested commands only repeat the settings from the command
+    /// line, because they will read the settings files and the environment themselves.
     pub origins: Origins,
     /// The state of the calling process.
     pub environment: CallerEnvironment,

@@ -19,7 +19,8 @@ pub struct TestTarget {
     pub is_root_named: bool,
     /// Whether the settings files were ignored.
     pub no_config: bool,
-    /// Whether the project's `runner.toml` was ignored, and is so malformed that not even its exclusions can be read.
+    /// Whether the project's `runner.toml` was ignored, and is so malformed that not even its
+    /// exclusions can be read.
     pub has_unreadable_exclusions: bool,
     /// The selected profile in the settings files.
     pub profile: Option<String>,

@@ -87,8 +87,8 @@ impl BuildChoice {
         options
     }
 
-    /// Falls back to `out` or `out.gn` if the configured `outdir` has no build for the `--arch` and `--mode`
-    /// on the command line, but one of those directories does.
+    /// Falls back to `out` or `out.gn` if the configured `outdir` has no build for the `--arch` and
+    /// `--mode` on the command line, but one of those directories does.
     pub fn with_typed_product(self, options: &TreeOptions) -> Self {
         let is_typed = [
             key!(BuildOptions.arch),

@@ -119,8 +119,8 @@ pub fn print_unused_options(build_matrix: &BuildMatrix, request: &RunRequest) {
     }
 }
 
-/// Prints the tree's warnings, and one line that lists the suites whose programs are not built. That line
-/// includes the build command, unless the selectors apply across suites.
+/// Prints the tree's warnings, and one line that lists the suites whose programs are not built.
+/// That line includes the build command, unless the selectors apply across suites.
 pub fn print_tree_notices(build_matrix: &BuildMatrix, selectors: &[String], request: &RunRequest) {
     for warning in build_matrix.warnings() {
         request.warn(warning);
@@ -256,7 +256,8 @@ impl Reporter for OmittedTestsReporter {
 }
 
 impl OmittedTestsReporter {
-    /// Returns one line per skip reason that has one of these `origins`, with the most common reason first.
+    /// Returns one line per skip reason that has one of these `origins`, with the most common
+    /// reason first.
     fn skip_lines(&self, origins: &[SkipOrigin]) -> Vec<String> {
         let mut reasons = Vec::from_iter(self.build_matrix.skip_counts(origins));
         reasons.sort_by_key(|(_, count)| Reverse(*count));

@@ -88,8 +88,9 @@ pub fn coverage_dir(named: &Path) -> Result<PathBuf, PreparationError> {
     Ok(found)
 }
 
-/// The maximum length of the system's temporary directory path, beyond which `/tmp` is used instead. Tests
-/// may create Unix sockets in a subdirectory, and a socket's path is limited to 107 bytes.
+/// The maximum length of the system's temporary directory path, beyond which `/tmp` is used
+/// instead. Tests may create Unix sockets in a subdirectory, and a socket's path is limited to 107
+/// bytes.
 const MAX_TEMP_DIR_LENGTH: usize = 64;
 
 /// Creates the directory for temporary files if one was specified, and checks that it is writable

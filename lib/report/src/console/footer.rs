@@ -472,8 +472,9 @@ impl MachineShares {
 }
 
 /// Formats `0 tests ran on this machine, 30 on bob (100% of test time).`, plus a line for each peer
-/// that was unused or dropped out. Peers that merely weren't ready in time are only listed if `names_late_peers` is
-/// set. Returns `None` if no peer was used, and no requested peer needs an explanation.
+/// that was unused or dropped out. Peers that merely weren't ready in time are only listed if
+/// `names_late_peers` is set. Returns `None` if no peer was used, and no requested peer needs an
+/// explanation.
 fn where_tests_ran(
     end: &RunEnd,
     shares: &MachineShares,

@@ -1,4 +1,5 @@
-//! A comparison as Markdown, for the summary of a pull request: both scores, and the files that changed.
+//! A comparison as Markdown, for the summary of a pull request: both scores, and the files that
+//! changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,8 +15,8 @@ use crate::text::markdown::escape_markdown;
 const MAX_FILES: usize = 50;
 /// The maximum size of a list in bytes.
 const MAX_LIST_BYTES: usize = 10_000;
-/// The size in bytes from which lists only have their titles, since a comment on GitHub is limited to
-/// 65,536 characters.
+/// The size in bytes from which lists only have their titles, since a comment on GitHub is limited
+/// to 65,536 characters.
 const MAX_BYTES: usize = 50_000;
 
 /// Returns the comparison of two runs. `difference` is that of their results.
@@ -89,7 +90,8 @@ pub fn comparison_markdown(
     )
 }
 
-/// Returns a run's formatted scores, keyed by title. A run without a scored suite gets its pass count instead.
+/// Returns a run's formatted scores, keyed by title. A run without a scored suite gets its pass
+/// count instead.
 fn scores(run: &ScoredResults) -> BTreeMap<String, String> {
     let partial = if run.is_partial { ", partial" } else { "" };
     let mut rows = BTreeMap::new();
@@ -123,7 +125,8 @@ fn scores(run: &ScoredResults) -> BTreeMap<String, String> {
     rows
 }
 
-/// Returns a titled list of the first few files in about `room` bytes, or nothing if there are none.
+/// Returns a titled list of the first few files in about `room` bytes, or nothing if there are
+/// none.
 fn file_list(label: &str, files: &BTreeSet<&str>, room: usize) -> String {
     if files.is_empty() {
         return String::new();

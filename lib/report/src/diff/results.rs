@@ -173,7 +173,8 @@ impl RecordedResults {
         }
     }
 
-    /// Adds the selection and the skipped tests, which events don't contain. Call this after the last event.
+    /// Adds the selection and the skipped tests, which events don't contain. Call this after the
+    /// last event.
     pub(super) fn finish(&mut self, reader: &EventLogReader) -> Result<(), RecordError> {
         reader.check_valid()?;
         self.selection = reader.info().selection_with_shard();

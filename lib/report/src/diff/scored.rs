@@ -55,7 +55,8 @@ impl ScoredResults {
         }
     }
 
-    /// Adds the skipped tests, after the reader's last event. Fails if the run's results are not valid.
+    /// Adds the skipped tests, after the reader's last event. Fails if the run's results are not
+    /// valid.
     pub fn finish(&mut self, reader: &EventLogReader) -> Result<(), RecordError> {
         self.scores.note_skipped(&*reader.cases());
         self.results.finish(reader)

@@ -35,7 +35,8 @@ pub struct GithubEnvironment {
 }
 
 impl GithubEnvironment {
-    /// Adds Markdown to the job summary, if there is one. Other commands of the step write to that file too.
+    /// Adds Markdown to the job summary, if there is one. Other commands of the step write to that
+    /// file too.
     pub fn append_summary(&self, text: &str) {
         let Some(path) = &self.summary else {
             return;

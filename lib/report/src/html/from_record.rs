@@ -49,7 +49,8 @@ impl PageCollector {
         }
     }
 
-    /// Returns the page, or `None` before the last event. `comparison` is an earlier run, and the changes since.
+    /// Returns the page, or `None` before the last event. `comparison` is an earlier run, and the
+    /// changes since.
     pub fn into_page(
         mut self,
         reader: &EventLogReader,
@@ -103,8 +104,8 @@ fn project(reader: &EventLogReader) -> String {
     format!("{}{}", name.display(), at_commit(reader))
 }
 
-/// Returns the lists of changes since an earlier run. Also notes in `failing_since` how each failing test did in that
-/// run.
+/// Returns the lists of changes since an earlier run. Also notes in `failing_since` how each
+/// failing test did in that run.
 fn changes(
     earlier: &ScoredResults,
     difference: RunDiff,

@@ -76,7 +76,8 @@ const MAX_NAMED_LABELS: usize = 5;
 
 /// The data of an HTML report, apart from the run's conclusion.
 ///
-/// The conclusion can still change after the page is first written, as when an expectations file is updated.
+/// The conclusion can still change after the page is first written, as when an expectations file is
+/// updated.
 #[derive(Debug)]
 pub struct ReportPage {
     data: Value,
@@ -432,7 +433,8 @@ fn warning(end: &RunEnd, is_cut: bool, unfinished_labels: &BTreeSet<String>) -> 
     }
     let mut conclusion = end.conclusion();
     let summary = &end.summary;
-    // If the run stopped early, the first gap is the console's terse `5 not run (interrupted)`. Spell it out.
+    // If the run stopped early, the first gap is the console's terse `5 not run (interrupted)`.
+    // Spell it out.
     if let (Some(stopped), Some(gap)) = (summary.stopped, conclusion.gaps.first_mut())
         && summary.not_run > 0
     {
@@ -497,7 +499,8 @@ struct AttemptEvidence {
     /// may exit with 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     rerun: Option<String>,
-    /// The environment variables that the user must set in their shell for these commands to reproduce the result.
+    /// The environment variables that the user must set in their shell for these commands to
+    /// reproduce the result.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     variables: Vec<String>,
 }

@@ -107,7 +107,8 @@ pub fn merge(store: &RecordStore, mut parts: Vec<EventLogReader>) -> Result<u64,
         if is_matrix || parts.iter().any(has_other_settings) {
             run.test_command.clear();
             run.update_commands.clear();
-            // Readers before version 1.8 index `origins` by label, so start with the first part of each label.
+            // Readers before version 1.8 index `origins` by label, so start with the first part of
+            // each label.
             let first_part = |label| merger.labels.iter().position(|of_part| of_part == label);
             let first_parts = matrix.iter().filter_map(first_part);
             run.origins = first_parts.map(|part| origin(parts[part].info())).collect();
@@ -366,7 +367,8 @@ impl Merger {
                     self.renumber(part, &mut error.key);
                 }
                 if let Some(label) = self.labels.get(part) {
-                    // The merge contains all shards, so ignore sharding when deciding whether the score is partial.
+                    // The merge contains all shards, so ignore sharding when deciding whether the
+                    // score is partial.
                     let whole = RunInfo {
                         shard: None,
                         ..self.parts[part].info().clone()

@@ -35,7 +35,8 @@ pub enum RunState {
     Finished,
 }
 
-/// The prefixes of the lines that only report a test's progress. These lines are two thirds of a log.
+/// The prefixes of the lines that only report a test's progress. These lines are two thirds of a
+/// log.
 const PROGRESS_LINES: [&[u8]; 2] = [br#"{"type":"test_placed""#, br#"{"type":"test_started""#];
 
 /// An iterator over the events of a log.
@@ -149,7 +150,8 @@ impl EventLogReader {
         if self.number.is_none() {
             return self;
         }
-        // Versions differ in which characters they escape, so search for both forms. For most names, they are equal.
+        // Versions differ in which characters they escape, so search for both forms. For most
+        // names, they are equal.
         let escaped = printable_json(json);
         let texts = BTreeSet::from([json, &escaped, "\"run_finished\""]);
         let finder = |text| Finder::new(text).into_owned();
@@ -159,8 +161,8 @@ impl EventLogReader {
         }
     }
 
-    /// Stops parsing the lines that say where and when a test started, which halves the time to read the results.
-    /// In a log that is formatted differently, those lines still become events.
+    /// Stops parsing the lines that say where and when a test started, which halves the time to
+    /// read the results. In a log that is formatted differently, those lines still become events.
     pub fn skip_progress(&mut self) {
         self.skipped_lines = &PROGRESS_LINES;
     }
@@ -534,7 +536,8 @@ impl RecordedCases {
         self.known().stable_ids.get(&test).cloned()
     }
 
-    /// Returns the index in [`RunInfo::origins`] of the run that a merged test came from, if the log records it.
+    /// Returns the index in [`RunInfo::origins`] of the run that a merged test came from, if the
+    /// log records it.
     pub fn origin(&self, test: &TestName) -> Option<usize> {
         self.known().origins.get(test).copied()
     }

@@ -155,8 +155,9 @@ impl ReporterContext {
 
     /// Returns the context of the run that a test came from, and the test without its matrix label.
     ///
-    /// In a merged log, that is one of the original runs. Returns `None` if the log doesn't describe that run, because
-    /// a command with another run's settings might not reproduce the failure.
+    /// In a merged log, that is one of the original runs. Returns `None` if the log doesn't
+    /// describe that run, because a command with another run's settings might not reproduce the
+    /// failure.
     fn origin<'a>(&self, case: &'a TestCase) -> Option<(&Self, Cow<'a, TestCase>)> {
         let named = self.recorded.origin(&case.name);
         if self.run.matrix.is_empty() {
@@ -218,8 +219,8 @@ impl ReporterContext {
 
     /// Returns the names of the variables that a test's run inherited through `--env NAME`.
     ///
-    /// A record doesn't store their values, so the test's commands only reproduce its result in a shell that sets
-    /// them.
+    /// A record doesn't store their values, so the test's commands only reproduce its result in a
+    /// shell that sets them.
     pub fn inherited_variables<'a>(&'a self, case: &TestCase) -> impl Iterator<Item = &'a str> {
         let argv = self
             .origin(case)
@@ -229,8 +230,8 @@ impl ReporterContext {
             .map(|[_, name]| name.as_str())
     }
 
-    /// Returns a short `runner` command with these `args` and the test's seed and time zone, to use in the run's
-    /// directory.
+    /// Returns a short `runner` command with these `args` and the test's seed and time zone, to use
+    /// in the run's directory.
     pub fn short_command(&self, case: &TestCase, mut args: Vec<String>) -> String {
         let start = &self.run.test_command;
         args.extend(seed_option(start, case.random_seed));
@@ -246,8 +247,8 @@ impl ReporterContext {
 
     /// Returns the test's `TZ` variable if the run's commands don't already set it.
     ///
-    /// This happens when a rerun restores the time zone of an earlier failure. UTC is omitted, since test262 uses it
-    /// anyway.
+    /// This happens when a rerun restores the time zone of an earlier failure. UTC is omitted,
+    /// since test262 uses it anyway.
     fn restored_zone(&self, case: &TestCase) -> Option<(String, String)> {
         let (name, zone) = case.env.get_key_value("TZ")?;
         (zone != "UTC" && !self.run.again_env.contains_key(name))

@@ -238,8 +238,8 @@ pub fn expectation_with(report: &TestReport, why: &str) -> String {
         .and_then(|case| case.expectation.reason.as_ref());
     let rule = clause("\n", rule, "");
     let doubt = clause("\nDoubtful: ", report.doubt(), "");
-    // Omit the note for a failure that wasn't cross-checked: the console's footer counts those failures, and JUnit
-    // marks them with a property.
+    // Omit the note for a failure that wasn't cross-checked: the console's footer counts those
+    // failures, and JUnit marks them with a property.
     let checked = if report.is_not_checked() {
         String::new()
     } else {

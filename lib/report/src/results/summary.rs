@@ -13,8 +13,8 @@ pub fn summary_line(summary: &RunSummary) -> String {
     detailed_summary(summary, 0, None)
 }
 
-/// Like [`summary_line`], with more detail. `updated` is the number of failed tests whose output `--update` has
-/// accepted, and `of_host` is the host file that skipped tests, if any.
+/// Like [`summary_line`], with more detail. `updated` is the number of failed tests whose output
+/// `--update` has accepted, and `of_host` is the host file that skipped tests, if any.
 pub(crate) fn detailed_summary(
     summary: &RunSummary,
     updated: u64,

@@ -131,7 +131,8 @@ impl Console {
     }
 
     /// Indents a line and word-wraps it to the terminal's width. Words and commands are never
-    /// split, so that they can be copied. In a pipe, the line is not wrapped, so that it can be searched.
+    /// split, so that they can be copied. In a pipe, the line is not wrapped, so that it can be
+    /// searched.
     pub fn wrapped(&self, indent: &str, line: &str) -> String {
         if line.is_empty() {
             return String::new();

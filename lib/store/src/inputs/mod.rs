@@ -10,8 +10,8 @@
 //!
 //! Permissions are preserved, except for the setuid, setgid and sticky bits, and directories get
 //! mode 755. A file that is deleted during the scan, such as a test's temporary file, is left out
-//! unless a suite or the user refers to it. Files between 1 and 256 MiB are sent as deltas if the peer has one of
-//! the last eight versions.
+//! unless a suite or the user refers to it. Files between 1 and 256 MiB are sent as deltas if the
+//! peer has one of the last eight versions.
 
 mod bases;
 mod file;
@@ -65,8 +65,8 @@ pub struct InputSelection {
     /// Places at or below a symlink that leads out of the root. They are sent as the files and
     /// directories that they are there, in place of the link.
     pub linked: Vec<PathBuf>,
-    /// If set, the only entries at or below `chosen` and `linked` that may be sent. Others may have appeared since
-    /// the selection was made, and nothing has checked whether they are secrets.
+    /// If set, the only entries at or below `chosen` and `linked` that may be sent. Others may have
+    /// appeared since the selection was made, and nothing has checked whether they are secrets.
     pub admitted: Option<Arc<HashSet<PathBuf>>>,
     /// Additional files and directories, which may be outside the root.
     pub placed: Vec<MappedPath>,

@@ -30,8 +30,8 @@
 //!
 //! Everything here blocks, so it must not be called on an arbiter thread.
 //!
-//! A client gets separate workspaces for runs whose file counts differ in order of magnitude, so a small run does not
-//! replace the files of a full one.
+//! A client gets separate workspaces for runs whose file counts differ in order of magnitude, so a
+//! small run does not replace the files of a full one.
 
 mod confined;
 mod name;

@@ -50,8 +50,9 @@ pub(super) fn named(options: &TreeOptions) -> Vec<SourcedValue<GoogleTestSuite>>
     binaries.collect()
 }
 
-/// Returns the binaries to test. If several have the same file name, the source of settings with the highest
-/// precedence wins, so that `--gtest` can replace a configured binary with another build of it.
+/// Returns the binaries to test. If several have the same file name, the source of settings with
+/// the highest precedence wins, so that `--gtest` can replace a configured binary with another
+/// build of it.
 pub(super) fn chosen(options: &TreeOptions) -> Vec<PathSetting> {
     let binaries = named(options);
     let strongest = BTreeMap::from_iter(

@@ -1,8 +1,9 @@
 //! The build under test: its directory, its engine and its GoogleTest binaries.
 //!
 //! Only this module decides which programs a run tests. The code for each tree layout just
-//! [locates](BuildLocation) the build directory. The directory and the programs may be specified in different
-//! sources of settings, such as `runner.toml` and the command line, and [`placement`] reconciles them.
+//! [locates](BuildLocation) the build directory. The directory and the programs may be specified in
+//! different sources of settings, such as `runner.toml` and the command line, and [`placement`]
+//! reconciles them.
 
 mod binaries;
 mod names;
@@ -33,8 +34,8 @@ pub struct BuildLocation<'a> {
     pub dir: Option<&'a Path>,
     /// The file name of the layout's engine, which `--shell` replaces.
     pub engine_name: &'static str,
-    /// Whether builds have an architecture and a mode, as in V8 and Node.js. If so, `outdir` is only a build
-    /// if the layout recognizes it. Otherwise any directory can be a build.
+    /// Whether builds have an architecture and a mode, as in V8 and Node.js. If so, `outdir` is
+    /// only a build if the layout recognizes it. Otherwise any directory can be a build.
     pub has_product: bool,
 }
 
@@ -59,8 +60,8 @@ pub struct BuildUsage<'a> {
     pub engine: bool,
     /// Whether a command of a selected suite uses `{build}`.
     pub dir: bool,
-    /// Whether any suite, selected or not, may use `{build}`. Unselected suites count so that options that
-    /// are valid for a full run are also valid for rerunning a part of it.
+    /// Whether any suite, selected or not, may use `{build}`. Unselected suites count so that
+    /// options that are valid for a full run are also valid for rerunning a part of it.
     pub dir_in_project: bool,
     /// The names of the selected suites that may be GoogleTest binaries from this build.
     pub suites: Vec<&'a str>,
@@ -117,7 +118,8 @@ impl BuildUnderTest {
         self.engine.is_some()
     }
 
-    /// Returns the build's program with this name. `--shell` replaces only the [engine](Self::engine).
+    /// Returns the build's program with this name. `--shell` replaces only the
+    /// [engine](Self::engine).
     pub fn program(&self, name: &str) -> TestProgram {
         let is_engine = name == self.engine_name;
         match (&self.engine, &self.program_dir) {
@@ -160,7 +162,8 @@ impl BuildUnderTest {
         programs
     }
 
-    /// Whether the programs that the selected suites run depend on which build directory is selected.
+    /// Whether the programs that the selected suites run depend on which build directory is
+    /// selected.
     pub fn depends_on_dir(&self, usage: &BuildUsage<'_>) -> bool {
         let is_inside = |program: &&NamedProgram| {
             self.chosen_dir
@@ -198,8 +201,8 @@ impl BuildUnderTest {
     }
 
     /// Checks that `path` exists and replaces only one program, if it is the path to which a
-    /// configured program was [redirected](Placement::Moved). The user never wrote that path, so the
-    /// error explains which settings it was derived from.
+    /// configured program was [redirected](Placement::Moved). The user never wrote that path, so
+    /// the error explains which settings it was derived from.
     ///
     /// # Errors
     /// [`OpenError::NoMovedProgram`], [`OpenError::SameMovedProgram`]

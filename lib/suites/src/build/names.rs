@@ -1,5 +1,6 @@
-//! The names under which the history stores a build's results. Histories contain this text, so it must not
-//! change. Paths are relative to the root if possible, so that a tree keeps its history when it is moved.
+//! The names under which the history stores a build's results. Histories contain this text, so it
+//! must not change. Paths are relative to the root if possible, so that a tree keeps its history
+//! when it is moved.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -18,8 +19,9 @@ use crate::common::options::{ShellChoice, TreeOptions};
 pub struct BuildNames {
     /// The name that most suites share, such as `x64.release with d8 asan`.
     pub name: String,
-    /// The separate names for GoogleTest binaries, by suite. A binary from the top level of a settings file
-    /// uses the shared name instead, because it is the same in every run of the project.
+    /// The separate names for GoogleTest binaries, by suite. A binary from the top level of a
+    /// settings file uses the shared name instead, because it is the same in every run of the
+    /// project.
     pub binary_names: BTreeMap<String, String>,
 }
 
@@ -62,21 +64,21 @@ impl BuildUnderTest {
         }
     }
 
-    /// Returns the engine that identifies this build in the history. `is_used` says whether any suite of the
-    /// project may run it.
+    /// Returns the engine that identifies this build in the history. `is_used` says whether any
+    /// suite of the project may run it.
     pub fn identifying_engine(&self, is_used: bool) -> TestProgram {
         let Some(engine) = &self.engine else {
             return self.engine();
         };
         let path = &engine.setting.path;
         match engine.placement {
-            // No suite runs the engine, so keep its configured path. The builds of such a project are
-            // distinguished only by the `{build}` directory.
+            // No suite runs the engine, so keep its configured path. The builds of such a project
+            // are distinguished only by the `{build}` directory.
             Placement::Moved(_) if !is_used => program_at(&self.root, path),
             Placement::Moved(_) => self.engine(),
-            // Version managers put a different symlink to the same directory in each terminal's `PATH`, so
-            // resolve the directory. Do not resolve the file, which may link to a program whose behavior
-            // depends on the name that it is started with.
+            // Version managers put a different symlink to the same directory in each terminal's
+            // `PATH`, so resolve the directory. Do not resolve the file, which may link to a
+            // program whose behavior depends on the name that it is started with.
             _ if engine.is_in_path
                 && engine.setting.is_bare
                 && let Some((dir, name)) = path.parent().zip(path.file_name())
@@ -90,9 +92,10 @@ impl BuildUnderTest {
 
     /// Returns the name that most suites share.
     ///
-    /// `engine` is the displayed path of the [identifying engine](Self::identifying_engine), or `None` if the
-    /// project needs no engine. `history_dir` is the build directory that the layout found, which contains
-    /// the history. `words` describe the build's configuration, and are appended to the name.
+    /// `engine` is the displayed path of the [identifying engine](Self::identifying_engine), or
+    /// `None` if the project needs no engine. `history_dir` is the build directory that the layout
+    /// found, which contains the history. `words` describe the build's configuration, and are
+    /// appended to the name.
     pub fn name(
         &self,
         engine: Option<&str>,
@@ -113,8 +116,8 @@ impl BuildUnderTest {
         if let Some(product) = product {
             name = format!("{product} with {name}");
         }
-        // Append the `{build}` directory unless it is already implied: it is the default, or it contains the
-        // history or the engine.
+        // Append the `{build}` directory unless it is already implied: it is the default, or it
+        // contains the history or the engine.
         if let Some(dir) = self.dir()
             && history_dir != Some(dir)
             && default_dir(root).as_deref() != Some(dir)

@@ -1,13 +1,15 @@
-//! Redirects configured programs into the selected build directory, so that one option switches the whole build.
+//! Redirects configured programs into the selected build directory, so that one option switches the
+//! whole build.
 //!
-//! For example, with `shell = "out/engine"` in `runner.toml`, `--outdir asan` tests `asan/engine`. The rules are:
+//! For example, with `shell = "out/engine"` in `runner.toml`, `--outdir asan` tests `asan/engine`.
+//! The rules are:
 //!
-//! - A program's path is used as it is if it is inside the selected directory, or if its setting has at least
-//!   the precedence of the directory's setting.
-//! - The built-in shell and an engine in `PATH` are accepted if a suite uses `{build}`, because they may just
-//!   be interpreters for files in the build.
-//! - Any other program moves to the longest tail of its path whose directory exists in the selected one.
-//!   A shorter tail is never tried, since it may be another program.
+//! - A program's path is used as it is if it is inside the selected directory, or if its setting
+//!   has at least the precedence of the directory's setting.
+//! - The built-in shell and an engine in `PATH` are accepted if a suite uses `{build}`, because
+//!   they may just be interpreters for files in the build.
+//! - Any other program moves to the longest tail of its path whose directory exists in the selected
+//!   one. A shorter tail is never tried, since it may be another program.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -37,7 +39,8 @@ pub(super) struct PathSetting {
 }
 
 impl PathSetting {
-    /// Creates a setting for `key`. `written` is the value as the user wrote it, and `path` is what it resolves to.
+    /// Creates a setting for `key`. `written` is the value as the user wrote it, and `path` is what
+    /// it resolves to.
     pub fn new(root: &Path, key: OptionKey, written: &SourcedValue<&Path>, path: &Path) -> Self {
         let SourcedValue { value, origin } = *written;
         Self {
@@ -49,7 +52,8 @@ impl PathSetting {
         }
     }
 
-    /// Returns the setting of `key` that has the highest precedence. `path` is what its value resolves to.
+    /// Returns the setting of `key` that has the highest precedence. `path` is what its value
+    /// resolves to.
     pub fn strongest(options: &TreeOptions, key: OptionKey, path: &Path) -> Self {
         let written = options
             .origins
@@ -67,15 +71,15 @@ impl PathSetting {
 #[derive(Debug)]
 pub(super) struct ChosenDirectory {
     setting: PathSetting,
-    /// Whether programs can be redirected into this directory. False for a V8 `outdir` in which no build was
-    /// found: V8's oldest builds have no configuration file, and their architecture and mode come from the
-    /// name of `shell-dir`.
+    /// Whether programs can be redirected into this directory. False for a V8 `outdir` in which no
+    /// build was found: V8's oldest builds have no configuration file, and their architecture and
+    /// mode come from the name of `shell-dir`.
     takes_programs: bool,
 }
 
 impl ChosenDirectory {
-    /// Returns the selected directory, or `None` if no setting selects one. If `outdir` and `shell-dir` come
-    /// from the same source of settings, `shell-dir` wins.
+    /// Returns the selected directory, or `None` if no setting selects one. If `outdir` and
+    /// `shell-dir` come from the same source of settings, `shell-dir` wins.
     pub fn new(
         options: &TreeOptions,
         location: BuildLocation<'_>,
@@ -134,8 +138,8 @@ impl ChosenDirectory {
         path
     }
 
-    /// Whether this directory or its `bin` contains a file with the same name as `program`. If so, `program`
-    /// is treated as another build of the engine rather than as an interpreter.
+    /// Whether this directory or its `bin` contains a file with the same name as `program`. If so,
+    /// `program` is treated as another build of the engine rather than as an interpreter.
     fn has_namesake(&self, program: &Path) -> bool {
         let name = program.file_name().unwrap_or_default();
         let dir = &self.setting.path;
@@ -143,9 +147,9 @@ impl ChosenDirectory {
     }
 }
 
-/// Returns the setting that selects the V8 build in `dir`, which may be one of several builds inside
-/// `outdir`. `--arch` and `--mode` select a build even without `outdir`, if `program_dir` is a V8 build
-/// directory.
+/// Returns the setting that selects the V8 build in `dir`, which may be one of several builds
+/// inside `outdir`. `--arch` and `--mode` select a build even without `outdir`, if `program_dir` is
+/// a V8 build directory.
 fn v8_build(
     options: &TreeOptions,
     dir: &Path,
@@ -206,7 +210,8 @@ pub(super) enum Placement {
     Stays,
     /// The program is redirected to this path in the selected build directory.
     Moved(PathBuf),
-    /// The program may be an interpreter for files in the build, so it is accepted only if a suite uses `{build}`.
+    /// The program may be an interpreter for files in the build, so it is accepted only if a suite
+    /// uses `{build}`.
     Interpreter,
     /// The program is rejected, because the run would test it instead of the selected build.
     Conflict,

@@ -109,7 +109,8 @@ pub enum OpenError {
         /// What the suites lack.
         reason: &'static str,
     },
-    /// A setting selects a build directory, but a lower-precedence setting specifies a program outside it.
+    /// A setting selects a build directory, but a lower-precedence setting specifies a program
+    /// outside it.
     #[error(
         "{build} would not be tested, because {program} is outside it\nhelp: name that build's program with --{key}, or with `{key}` in a profile"
     )]
@@ -121,7 +122,8 @@ pub enum OpenError {
         /// The key of the program's setting.
         key: OptionKey,
     },
-    /// A configured program was redirected into the selected build directory, but does not exist there.
+    /// A configured program was redirected into the selected build directory, but does not exist
+    /// there.
     #[error(
         "{} does not exist; it takes the place of {program}, because of {build}\nhelp: build it, or name another with --{key}",
         .path.display()

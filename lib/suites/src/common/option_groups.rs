@@ -1,4 +1,5 @@
-//! The command-line options that select builds, suites and tests, and those specific to one kind of suite.
+//! The command-line options that select builds, suites and tests, and those specific to one kind of
+//! suite.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;

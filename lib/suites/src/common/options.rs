@@ -45,8 +45,8 @@ pub struct TreeOptions {
     pub variables: Arc<BTreeMap<String, String>>,
     /// The names of the variables in `--env`.
     pub sent_variables: Vec<String>,
-    /// The build directory (`--outdir`), relative to the root, if one is specified. Either it or its `build`
-    /// subdirectory contains `v8_build_config.json`.
+    /// The build directory (`--outdir`), relative to the root, if one is specified. Either it or
+    /// its `build` subdirectory contains `v8_build_config.json`.
     pub outdir: Option<SourcedValue<PathBuf>>,
     /// Where each setting came from.
     pub origins: Origins,
@@ -76,7 +76,8 @@ pub struct TreeOptions {
     /// The full names of tests from a previous run. Those that no longer exist are ignored. If this
     /// is not empty, [`Self::tests`] selects only among the suites of these tests.
     pub previous_tests: Vec<String>,
-    /// The random seeds and time zones that a rerun restores, by the tests' stable IDs. They override the run's.
+    /// The random seeds and time zones that a rerun restores, by the tests' stable IDs. They
+    /// override the run's.
     pub restored: Arc<HashMap<String, FailureConditions>>,
     /// The shard to run, or `None` for all tests.
     pub shard: Option<Shard>,

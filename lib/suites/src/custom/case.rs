@@ -470,8 +470,8 @@ impl PreparedCustomTest {
     }
 }
 
-/// Returns the variables, such as `TMPDIR`, that point a test to the temporary directory of its execution
-/// slot. Returns nothing if the suite sets or unsets any of these variables itself.
+/// Returns the variables, such as `TMPDIR`, that point a test to the temporary directory of its
+/// execution slot. Returns nothing if the suite sets or unsets any of these variables itself.
 fn temp_dir_variables(
     env: &BTreeMap<String, String>,
     unset_env: &[String],

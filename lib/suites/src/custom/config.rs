@@ -386,7 +386,8 @@ impl CustomSuiteConfig {
         self.has_records() || self.uses(placeholder)
     }
 
-    /// Returns the templates of the commands that run or list tests, and of their working directory.
+    /// Returns the templates of the commands that run or list tests, and of their working
+    /// directory.
     fn commands(&self) -> impl Iterator<Item = &ArgsTemplate> {
         let listing = match &self.kind {
             DiscoveryMethod::Files { .. } => None,

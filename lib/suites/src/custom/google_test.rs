@@ -66,8 +66,9 @@ pub fn list(
     Ok(GoogleTestListing { names, writes_json })
 }
 
-/// Returns the test names in a JSON listing, or `None` if it is malformed. GoogleTest formats numbers with
-/// the global locale, so even a working binary may write invalid JSON such as `"line": 1,200`.
+/// Returns the test names in a JSON listing, or `None` if it is malformed. GoogleTest formats
+/// numbers with the global locale, so even a working binary may write invalid JSON such as
+/// `"line": 1,200`.
 fn names_in_json(json: &[u8]) -> Option<Vec<String>> {
     let listing = GoogleTestJson::parse_listing(json)
         .inspect_err(|error| log::debug!("GoogleTest's listing is damaged: {error}"));

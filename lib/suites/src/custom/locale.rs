@@ -1,5 +1,5 @@
-//! The locale of a custom suite's tests. By default it is the same on every machine, so that results don't
-//! depend on who runs the tests, and peers don't need the user's locale installed.
+//! The locale of a custom suite's tests. By default it is the same on every machine, so that
+//! results don't depend on who runs the tests, and peers don't need the user's locale installed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,8 +8,8 @@ use crate::common::options::TreeOptions;
 
 /// The locale that tests use unless the user or the suite specifies one.
 const DEFAULT_LOCALE: &str = "C.UTF-8";
-/// The variable that overrides all other locale variables. Desktop environments don't set it, so a value is
-/// treated as the user's deliberate choice.
+/// The variable that overrides all other locale variables. Desktop environments don't set it, so a
+/// value is treated as the user's deliberate choice.
 const LC_ALL: &str = "LC_ALL";
 /// The other variables from which glibc takes a locale.
 pub const LOCALE_VARIABLES: [&str; 14] = [
@@ -29,8 +29,8 @@ pub const LOCALE_VARIABLES: [&str; 14] = [
     "LC_TIME",
 ];
 
-/// Replaces the locale variables that a suite would inherit with the default locale. Variables that the suite
-/// or `--env` specifies are kept, and nothing changes if `LC_ALL` is set.
+/// Replaces the locale variables that a suite would inherit with the default locale. Variables that
+/// the suite or `--env` specifies are kept, and nothing changes if `LC_ALL` is set.
 pub(super) fn set_default(config: &mut CustomSuiteConfig, options: &TreeOptions) {
     if variables(config, options).contains_key(LC_ALL) {
         return;
@@ -91,7 +91,8 @@ mod tests {
     #[test]
     fn only_an_explicit_locale_overrides_the_default() {
         const DESKTOP: &str = "LANG=de LC_TIME=sv LANGUAGE=fr LC_TERMINAL=iTerm2";
-        // Each row has the user's variables, `--env`, the suite's settings, and the variables that tests get.
+        // Each row has the user's variables, `--env`, the suite's settings, and the variables that
+        // tests get.
         for (inherited, sent, settings, expected) in [
             ("", "", "", "LANG=C.UTF-8"),
             (DESKTOP, "", "", "LANG=C.UTF-8"),
@@ -122,7 +123,8 @@ mod tests {
             set_default(&mut config, &options);
             assert_eq!(variables(&config, &options), pairs(expected).collect());
 
-            // In each row, only the last expected variable can require a locale other than the default.
+            // In each row, only the last expected variable can require a locale other than the
+            // default.
             let last = pairs(expected)
                 .map(|(_, value)| value.to_owned())
                 .next_back();

@@ -151,7 +151,8 @@ pub struct RawTestRecord {
     pub expected_stderr: Option<String>,
     /// The timeout in seconds. Not affected by timeout factors or --timeout.
     pub timeout: Option<f64>,
-    /// The timeout in seconds if neither the record, the suite nor the run sets one. Only scaled by SLOW.
+    /// The timeout in seconds if neither the record, the suite nor the run sets one. Only scaled by
+    /// SLOW.
     pub default_timeout: Option<f64>,
     /// The expected outcomes and modifiers, such as FAIL, SKIP or SLOW [default: PASS].
     #[serde(default)]
@@ -207,8 +208,8 @@ pub struct RawOverride {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub command: Option<OneOrMany>,
-    /// Keys that replace those of `[judge]` for these tests. If several tables with this key match a
-    /// test, the last one wins.
+    /// Keys that replace those of `[judge]` for these tests. If several tables with this key match
+    /// a test, the last one wins.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "RawJudge"))]
     pub judge: Option<RawJudge>,

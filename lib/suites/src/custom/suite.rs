@@ -122,7 +122,8 @@ impl CustomSuite {
         self.command_args().chain(of_setups)
     }
 
-    /// Returns the arguments and file names that may contain placeholders, apart from those of setups.
+    /// Returns the arguments and file names that may contain placeholders, apart from those of
+    /// setups.
     fn path_templates(&self) -> Vec<ArgsTemplate> {
         let config = &self.config;
         let mut templates = Vec::from_iter(config.stdin.clone());
@@ -133,8 +134,8 @@ impl CustomSuite {
                 templates.push(program.clone());
             }
         }
-        // The list command only runs on this machine, but the tests probably read the paths in its arguments,
-        // so peers need those too.
+        // The list command only runs on this machine, but the tests probably read the paths in its
+        // arguments, so peers need those too.
         if let DiscoveryMethod::List { list, .. } = &config.kind {
             let (_, args) = list.split_first();
             templates.push(args);
@@ -142,7 +143,8 @@ impl CustomSuite {
         templates
     }
 
-    /// Returns the arguments of all commands that precede `{file}`, which may include a wrapper script.
+    /// Returns the arguments of all commands that precede `{file}`, which may include a wrapper
+    /// script.
     fn leading_args(&self) -> BTreeSet<String> {
         let mut args = Vec::new();
         for command in self.commands() {
@@ -280,7 +282,8 @@ impl CustomSuite {
         self.check_relative_files()
     }
 
-    /// Fails if a command refers to a file by a path relative to the root, but runs in another directory.
+    /// Fails if a command refers to a file by a path relative to the root, but runs in another
+    /// directory.
     fn check_relative_files(&self) -> Result<(), SourceProblem> {
         let root = self.run.root();
         let cwd = self
@@ -343,8 +346,8 @@ impl CustomSuite {
         if is_shell {
             Some(EMPTY_SCRIPT)
         } else {
-            // The probe runs in the root. A binary with its own `cwd` may need files in that directory to
-            // list its tests, so it is not probed.
+            // The probe runs in the root. A binary with its own `cwd` may need files in that
+            // directory to list its tests, so it is not probed.
             (self.config.is_google_test() && self.cwd.is_none()).then_some("--gtest_list_tests")
         }
     }
@@ -548,8 +551,8 @@ impl OpenSuite for Arc<CustomSuite> {
         let mut texts =
             Vec::from_iter(flags.map(|flag| self.placeholder_values.with_directories(flag)));
         texts.extend(self.config.env.values().cloned());
-        // Leave out `cwd` if it contains a program. The program's directory is sent to peers anyway, and in
-        // that case without the build's intermediate files.
+        // Leave out `cwd` if it contains a program. The program's directory is sent to peers
+        // anyway, and in that case without the build's intermediate files.
         let has_program = |dir: &String| {
             let mut programs = self
                 .programs()
@@ -567,7 +570,8 @@ impl OpenSuite for Arc<CustomSuite> {
         for setup in &self.setup_and_service_commands {
             texts.extend(setup.args.iter().map(CommandArg::relative));
         }
-        // Leave `{name}` and `{file}` unexpanded, so that the whole directory of a per-test path is sent to peers.
+        // Leave `{name}` and `{file}` unexpanded, so that the whole directory of a per-test path is
+        // sent to peers.
         let values = PlaceholderValues {
             name: "{name}".into(),
             file: Some(CommandArg::Text("{file}".into())),

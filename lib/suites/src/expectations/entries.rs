@@ -257,8 +257,8 @@ impl ExpectationsFile {
         }
     }
 
-    /// Resolves entries that are file paths, such as `test/s/a.sh`, to tests. `tests_of` maps a path
-    /// to the full names of its tests.
+    /// Resolves entries that are file paths, such as `test/s/a.sh`, to tests. `tests_of` maps a
+    /// path to the full names of its tests.
     pub fn resolve_files(&mut self, tests_of: impl Fn(&str) -> Vec<String>) {
         if self.naming != TestNamingStyle::Across || self.trailing_wildcard_only {
             return;
@@ -271,7 +271,8 @@ impl ExpectationsFile {
                 && !entry.text.ends_with('/')
             {
                 entry.tests = tests_of(&entry.text);
-                // A test's name must not excuse another suite's test, even if it is their file's path.
+                // A test's name must not excuse another suite's test, even if it is their file's
+                // path.
                 if entry.tests.contains(&entry.text) {
                     entry.tests = vec![entry.text.clone()];
                 }

@@ -106,8 +106,8 @@ pub fn may_be_plain_list(path: &Path) -> bool {
     detect_format(path, "") == FileFormat::Plain && !path.ends_with(QUICKJS_ERRORS)
 }
 
-/// Returns the full names of the tests that an expectations file selects to run. Only Deno's format selects
-/// tests. An invalid file selects none, and [`read_user_file`] reports the error.
+/// Returns the full names of the tests that an expectations file selects to run. Only Deno's format
+/// selects tests. An invalid file selects none, and [`read_user_file`] reports the error.
 pub(crate) fn selected_tests(path: &Path, text: &str) -> Vec<String> {
     if detect_format(path, text) != FileFormat::Deno {
         return Vec::new();

@@ -43,8 +43,8 @@ bitflags::bitflags! {
         const FUZZ_RARE = 1 << 14;
         /// The test does not run in the variant `ignition` (V8 5.2 to 5.4).
         const NO_IGNITION = 1 << 15;
-        /// The test runs at the end, while no other test of the run is running on its machine. This is not
-        /// one of V8's keywords.
+        /// The test runs at the end, while no other test of the run is running on its machine. This
+        /// is not one of V8's keywords.
         const ALONE = 1 << 16;
     }
 }

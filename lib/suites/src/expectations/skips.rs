@@ -234,8 +234,8 @@ pub fn boa(path: &Path, text: &str) -> Result<ExpectationsFile, SourceProblem> {
             .get_ref()
             .as_array()
             .is_some_and(|list| list.is_empty());
-        // `commit` pins test262 rather than skipping tests. `runner init` copies it into the settings, so it
-        // needs no warning.
+        // `commit` pins test262 rather than skipping tests. `runner init` copies it into the
+        // settings, so it needs no warning.
         if !is_empty && !["commit", "features", "tests"].contains(&&**key.get_ref()) {
             unsupported_keys.push((key.get_ref().to_string(), line_of(key.span().start)));
         }

@@ -75,8 +75,8 @@ pub trait OpenSuite: fmt::Debug + Send + Sync {
         false
     }
 
-    /// Returns the path of the upstream runner's code for this [judge](UpstreamTest::judge), if that code
-    /// matches no known version.
+    /// Returns the path of the upstream runner's code for this [judge](UpstreamTest::judge), if
+    /// that code matches no known version.
     fn unknown_judging(&self, _judge: &str) -> Option<String> {
         None
     }
@@ -136,7 +136,8 @@ pub struct SuiteInfo {
     pub is_partial: bool,
     /// Whether a program decides on the names, files and [`TestModes`] of the tests.
     pub has_records: bool,
-    /// Whether the tests are listed by running a program, in which case another build may have different tests.
+    /// Whether the tests are listed by running a program, in which case another build may have
+    /// different tests.
     pub is_listed_by_program: bool,
     /// Whether the suite sets a timeout, which takes precedence over the run's.
     pub has_own_timeout: bool,
@@ -337,8 +338,8 @@ pub enum SkipOrigin {
     FixedLimit,
     /// The user's host file skips the test.
     HostFile,
-    /// Probing the engine in this run did not find a feature that the test needs. Without a host file, it is
-    /// unknown whether the engine never had the feature or has just broken it.
+    /// Probing the engine in this run did not find a feature that the test needs. Without a host
+    /// file, it is unknown whether the engine never had the feature or has just broken it.
     Probe,
     /// The checkout, the build or this machine lacks something that the user can add.
     MissingPrerequisite,
@@ -425,9 +426,11 @@ pub struct SuiteRequirements {
     pub native: bool,
     /// Whether a setup or a service runs before the tests, and may create files for them.
     pub has_setup: bool,
-    /// The non-default locales that the suite's tests use, which must be installed on a machine that runs them.
+    /// The non-default locales that the suite's tests use, which must be installed on a machine
+    /// that runs them.
     pub locales: BTreeSet<String>,
-    /// The arguments of the suite's commands that precede the test's file. They may include a wrapper script.
+    /// The arguments of the suite's commands that precede the test's file. They may include a
+    /// wrapper script.
     pub leading_args: BTreeSet<String>,
     /// Whether the suite sets `distribute = true`.
     pub allows_distribution: bool,

@@ -79,8 +79,8 @@ impl TreeDescription {
         Vec::from_iter([start.as_str()].into_iter().chain(elsewhere)).join(", ")
     }
 
-    /// Returns a label for each build of a run: its architecture and mode, plus its directory if those are
-    /// not unique.
+    /// Returns a label for each build of a run: its architecture and mode, plus its directory if
+    /// those are not unique.
     pub fn labels(trees: &[Self]) -> Vec<String> {
         let label = |tree: &Self| {
             let product = tree.product();

@@ -52,9 +52,9 @@ impl ExcludeSelector {
 pub struct SelectionFilters {
     /// The selectors of `--exclude`.
     pub exclusions: Vec<ExcludeSelector>,
-    /// Maps the index of each TESTS selector that specifies a single test to that test's suite. If the
-    /// `exclude` setting matches such a test, the test is reported as skipped instead of being removed, so
-    /// that the user learns why it doesn't run.
+    /// Maps the index of each TESTS selector that specifies a single test to that test's suite. If
+    /// the `exclude` setting matches such a test, the test is reported as skipped instead of being
+    /// removed, so that the user learns why it doesn't run.
     pub named: BTreeMap<usize, String>,
     /// The filter expressions. A test must match all of them.
     pub filters: Vec<TestFilter>,
@@ -64,8 +64,8 @@ pub struct SelectionFilters {
     pub dropped: BTreeSet<String>,
     /// Whether any of those suites was dropped by a filter rather than by `--exclude`.
     pub any_filtered: bool,
-    /// The filter for the `exclusions` that have a variation. It is built on first use, so `exclusions` must
-    /// not change after that.
+    /// The filter for the `exclusions` that have a variation. It is built on first use, so
+    /// `exclusions` must not change after that.
     by_variation: OnceLock<NameFilter>,
     /// Whether each instance must be checked separately.
     pub by_instance: bool,
@@ -153,7 +153,8 @@ impl SelectionFilters {
         });
     }
 
-    /// Returns a warning for each suite, directory or pattern in TESTS that the `exclude` setting excludes entirely.
+    /// Returns a warning for each suite, directory or pattern in TESTS that the `exclude` setting
+    /// excludes entirely.
     pub fn hidden_selectors<'a>(
         &'a self,
         selectors: &'a [TestSelector],
@@ -215,7 +216,8 @@ impl SelectionFilters {
         NameFilter::new(selectors.map(|(i, one)| (i, &one.selector)))
     }
 
-    /// Returns the indices of the exclusions that match `test` and are limited to one variation, such as `stress`.
+    /// Returns the indices of the exclusions that match `test` and are limited to one variation,
+    /// such as `stress`.
     pub fn with_variation(&self, test: Test<'_>) -> Vec<usize> {
         let filter = self.by_variation.get_or_init(|| {
             let all = self.exclusions.iter().enumerate();
@@ -388,8 +390,9 @@ impl<'a> SuiteNames<'a> {
         let is_variant = |variant| self.tree.run.variants.names().contains(&variant);
         let is_opened = self.tree.suite(&selector.suite).is_some();
         let filter = NameFilter::new([(0, selector)].into_iter());
-        // The variation may be a mode rather than a variant, and modes are only known for selected tests. So
-        // an unknown variation only rules out a match if the exclusion matches a selected test.
+        // The variation may be a mode rather than a variant, and modes are only known for selected
+        // tests. So an unknown variation only rules out a match if the exclusion matches a selected
+        // test.
         let is_selected = self
             .tree
             .tests()

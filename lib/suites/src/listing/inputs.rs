@@ -28,9 +28,11 @@ pub struct PeerInputs {
     pub scope: InputScope,
     /// The output directory, and the build directory if it is inside the root.
     pub outdirs: BTreeSet<PathBuf>,
-    /// Command arguments and values of environment variables, which may contain paths of files that tests need.
+    /// Command arguments and values of environment variables, which may contain paths of files that
+    /// tests need.
     pub mentions: BTreeSet<String>,
-    /// The arguments of the suites' commands that precede the test's file. They may include a wrapper script.
+    /// The arguments of the suites' commands that precede the test's file. They may include a
+    /// wrapper script.
     pub leading_args: BTreeSet<String>,
     /// The programs that tests, setups and services run, by their absolute paths.
     pub programs: BTreeMap<PathBuf, PeerProgram>,
@@ -151,8 +153,8 @@ impl TestTree {
         Ok(inputs)
     }
 
-    /// Returns the files of the tests in `suite` that `is_wanted` accepts, apart from skipped tests. Paths are
-    /// absolute.
+    /// Returns the files of the tests in `suite` that `is_wanted` accepts, apart from skipped
+    /// tests. Paths are absolute.
     pub fn test_files(&self, suite: &str, is_wanted: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
         let mut files = Vec::new();
         for test in self.tests().filter(|test| test.suite.name == suite) {
@@ -232,8 +234,9 @@ impl PeerInputs {
         self.programs.keys().cloned().collect()
     }
 
-    /// Returns the directories of the programs outside the tree, each with its path on other machines. Files
-    /// from one directory stay together, because an engine looks for its libraries and data next to itself.
+    /// Returns the directories of the programs outside the tree, each with its path on other
+    /// machines. Files from one directory stay together, because an engine looks for its libraries
+    /// and data next to itself.
     pub fn external_dirs(&self) -> Vec<ExternalDir> {
         let external = self
             .programs

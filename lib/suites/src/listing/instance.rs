@@ -382,7 +382,8 @@ impl<'a> TestInstance<'a> {
         of_test.filter(move |exclusion| self.is_excluded_by(exclusion))
     }
 
-    /// Whether `exclusion` is limited to this instance's variation. The caller must check that it matches the test.
+    /// Whether `exclusion` is limited to this instance's variation. The caller must check that it
+    /// matches the test.
     pub fn is_excluded_by(self, exclusion: &ExcludeSelector) -> bool {
         let variants = self.test.tree.run.variants.names();
         exclusion
@@ -523,7 +524,8 @@ impl<'a> TestInstance<'a> {
         let mut case = case.map_err(|error| unrunnable(&error))?;
         reseed(&mut case, tree.run.options.random_seed, seed);
         self.settings().apply(&mut case);
-        // A `TZ` that the test sets or unsets overrides the restored time zone, just as it overrides the caller's.
+        // A `TZ` that the test sets or unsets overrides the restored time zone, just as it
+        // overrides the caller's.
         if let Some(zone) = self
             .restored()
             .and_then(|conditions| conditions.zone.as_ref())

@@ -164,8 +164,8 @@ pub fn guide_topic(root: &Path) -> Option<&'static str> {
     }
 }
 
-/// Whether any custom suite in the tree's default test root may run the engine. A suite with an invalid
-/// `suite.toml` is assumed to run it.
+/// Whether any custom suite in the tree's default test root may run the engine. A suite with an
+/// invalid `suite.toml` is assumed to run it.
 pub fn may_custom_suites_use_engine(root: &Path) -> bool {
     any_suite(&root.join(default_test_root(root)), |dir, name| {
         let config = custom::config(&ReadRoot::default(), dir).ok();

@@ -19,21 +19,23 @@ pub struct PeerProgram {
     pub role: ProgramRole,
     /// Whether it is a build's JavaScript shell, such as that of `--shell`.
     pub is_shell: bool,
-    /// Whether the program is outside the tree, and so must be mapped to a path inside the tree on other machines.
+    /// Whether the program is outside the tree, and so must be mapped to a path inside the tree on
+    /// other machines.
     pub is_external: bool,
     /// The program, and the files beside it that it loads. For a symlink, the target is sent instead.
     pub files: BTreeSet<PathBuf>,
     /// Other programs that tests look for in this program's directory, after resolving symlinks.
     pub companions: BTreeSet<PathBuf>,
-    /// The environment of the suite that uses the program. If several do, a suite with a probe is preferred,
-    /// then the most important role, then the first suite.
+    /// The environment of the suite that uses the program. If several do, a suite with a probe is
+    /// preferred, then the most important role, then the first suite.
     pub env: SuiteEnv,
     /// The argument that a peer passes to the program to check that it runs.
     pub probe: Option<&'static str>,
 }
 
 impl PeerProgram {
-    /// Returns the files without which the program at `path` cannot run: itself, shared libraries, and V8's data.
+    /// Returns the files without which the program at `path` cannot run: itself, shared libraries,
+    /// and V8's data.
     pub fn essential_files(&self, path: &Path) -> impl Iterator<Item = &PathBuf> {
         self.files.iter().filter(move |file| {
             *file == path
@@ -80,8 +82,8 @@ pub(super) fn companions_of(engine: &Path, names: &[&str]) -> BTreeSet<PathBuf> 
 }
 
 /// Returns the engine, which is relative to `root`, and the files next to it that it loads. A symlink is
-/// included only if its target is inside the root, is next to the engine, or is a library. Otherwise a
-/// symlink in the tree could cause any of the user's files to be sent to peers.
+/// included only if its target is inside the root, is next to the engine, or is a library.
+/// Otherwise a symlink in the tree could cause any of the user's files to be sent to peers.
 pub(super) fn with_loaded_files(root: &Path, engine: &Path) -> BTreeSet<PathBuf> {
     let dir = engine.parent().unwrap_or(Path::new(""));
     let loaded = |name: &Path| {

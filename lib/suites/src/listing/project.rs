@@ -29,11 +29,11 @@ pub struct Project {
     pub checkout: LoadedLayout,
     /// The suites that are defined by options. They need no directory in the test root.
     pub option_suites: Vec<String>,
-    /// Warnings about a test262 checkout that no option selects and, with `--verbose`, about each of the
-    /// tree's own suites that is replaced by one in `option_suites`.
+    /// Warnings about a test262 checkout that no option selects and, with `--verbose`, about each
+    /// of the tree's own suites that is replaced by one in `option_suites`.
     pub warnings: Vec<String>,
-    /// If set, only these entries of the test root may be suites. It is set if the configured test root is
-    /// itself a suite, in which case its parent is used as the test root.
+    /// If set, only these entries of the test root may be suites. It is set if the configured test
+    /// root is itself a suite, in which case its parent is used as the test root.
     suite_dirs: Option<Vec<OsString>>,
     custom: CustomLoader,
     test262: Option<Test262Loader>,
@@ -54,8 +54,9 @@ impl Project {
         Ok(project)
     }
 
-    /// Like [`Self::read`], but doesn't add the suites of GoogleTest binaries. Adding them can fail with a
-    /// name clash that depends on the selected tests, which is irrelevant for describing the tree.
+    /// Like [`Self::read`], but doesn't add the suites of GoogleTest binaries. Adding them can fail
+    /// with a name clash that depends on the selected tests, which is irrelevant for describing the
+    /// tree.
     ///
     /// # Errors
     /// As for [`Self::read`].
@@ -91,7 +92,8 @@ impl Project {
         dirs.is_none_or(|dirs| dirs.iter().any(|dir| dir == name))
     }
 
-    /// Whether the project's tests are a single suite, and the test root is merely that suite's parent directory.
+    /// Whether the project's tests are a single suite, and the test root is merely that suite's
+    /// parent directory.
     pub fn has_single_suite(&self) -> bool {
         self.suite_dirs.is_some()
     }
@@ -230,7 +232,8 @@ impl Project {
         self.run.rules.layout == TreeLayout::Plain && self.test262.is_none() && self.wpt.is_none()
     }
 
-    /// Returns the test262 suite's name and advice on how to fetch it, if it is configured but not checked out.
+    /// Returns the test262 suite's name and advice on how to fetch it, if it is configured but not
+    /// checked out.
     pub fn unfetched_suite(&self) -> Option<(&'static str, String)> {
         Some((test262::SUITE, self.test262.as_ref()?.why_unfetched()?))
     }
@@ -244,9 +247,9 @@ impl Project {
 
 const GTEST: &str = "--gtest";
 
-/// Sets the test root in `options`. If the configured directory is itself a suite, its parent becomes the
-/// test root, so that the suite is named after its directory like any other. Returns the only entries of the
-/// test root that may be suites, or `None` if all may be.
+/// Sets the test root in `options`. If the configured directory is itself a suite, its parent
+/// becomes the test root, so that the suite is named after its directory like any other. Returns
+/// the only entries of the test root that may be suites, or `None` if all may be.
 fn resolve_test_root(options: &mut TreeOptions) -> Result<Option<Vec<OsString>>, OpenError> {
     let default = || default_test_root(&options.root).into();
     if options

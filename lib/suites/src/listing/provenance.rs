@@ -100,7 +100,8 @@ impl TestTree {
                 TestPattern::Source(path) => path.is_file(),
                 _ => false,
             };
-            // A file glob is expanded into one selector per file, so check the original text for `*` too.
+            // A file glob is expanded into one selector per file, so check the original text for
+            // `*` too.
             is_one_test && selector.origin == SelectorOrigin::Named && !selector.text.contains('*')
         })
     }

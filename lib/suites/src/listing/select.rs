@@ -110,8 +110,8 @@ impl<'a> SelectionContext<'a> {
         let mut tests = Vec::new();
         for path in &self.run.options.suites.expectations {
             let path = root.join(path);
-            // Ignore errors, which are reported when the file is read again later. Skip pipes, which can only
-            // be read once.
+            // Ignore errors, which are reported when the file is read again later. Skip pipes,
+            // which can only be read once.
             if path.is_file()
                 && let Ok(bytes) = root.read(&path)
             {

@@ -26,8 +26,8 @@ pub struct TestRow {
     pub key: OpaqueTestKey,
     /// The outcomes that apply in all variants.
     pub outcomes: Outcomes,
-    /// Whether the user selected this test individually. If so, the `exclude` setting reports it as skipped
-    /// instead of removing it.
+    /// Whether the user selected this test individually. If so, the `exclude` setting reports it as
+    /// skipped instead of removing it.
     pub is_named: bool,
     /// Whether the `exclude` setting skips the test in all variants.
     pub is_excluded: bool,

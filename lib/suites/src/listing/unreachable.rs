@@ -37,9 +37,9 @@ impl SelectionContext<'_> {
         found
     }
 
-    /// Removes test262 from the selected `suites` if it is not checked out, and returns it. If the user
-    /// selected it by name, or it is the only suite, it is not removed, so that opening it fails with an
-    /// error.
+    /// Removes test262 from the selected `suites` if it is not checked out, and returns it. If the
+    /// user selected it by name, or it is the only suite, it is not removed, so that opening it
+    /// fails with an error.
     pub(super) fn remove_unfetched(
         &self,
         suites: &mut Vec<RequestedSuite<'_>>,
@@ -83,7 +83,8 @@ impl SelectionContext<'_> {
     /// Returns the submodules that may be whole suites, with the names of those.
     pub(super) fn submodule_suites(&self) -> Vec<(String, Submodule)> {
         let root = self.run.root();
-        // Submodules in the project's root, or next to its only suite, are usually dependencies rather than suites.
+        // Submodules in the project's root, or next to its only suite, are usually dependencies
+        // rather than suites.
         if self.run.rules.layout != TreeLayout::Plain
             || root.starts_with(self.test_root)
             || self.project.has_single_suite()
@@ -110,7 +111,8 @@ impl SelectionContext<'_> {
         let root = self.run.root();
         let mut found = Vec::new();
         for (name, submodule) in self.submodule_suites() {
-            // Skip the checkouts that options such as `--test262` specify, which are reported separately.
+            // Skip the checkouts that options such as `--test262` specify, which are reported
+            // separately.
             let mut checkouts = self.run.options.suites.checkouts();
             if !checkouts.any(|dir| root.join(dir) == submodule.path)
                 && submodule.is_missing(&self.run.options.listings)

@@ -32,8 +32,8 @@ impl TestTree {
 
     /// Returns the parts of the build that the selected suites use.
     fn build_usage(&self) -> BuildUsage<'_> {
-        // A V8 or Node.js build only contains the checkout's own programs, so `gtest` binaries are not
-        // expected to be inside it.
+        // A V8 or Node.js build only contains the checkout's own programs, so `gtest` binaries are
+        // not expected to be inside it.
         let mut suites = Vec::new();
         if self.run.rules.layout == TreeLayout::Plain {
             suites.extend(self.suites.iter().map(|suite| suite.name.as_str()));

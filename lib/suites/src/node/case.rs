@@ -531,8 +531,8 @@ pub struct NodeDirectives {
     pub mentions_node_test: bool,
     /// Whether the source imports or requires `node:test`.
     pub imports_node_test: bool,
-    /// Whether the outcome may depend on where the test's temporary directory is. Such a test gets no
-    /// `NODE_TEST_DIR`, as in the upstream runner. The permission model can deny access to that
+    /// Whether the outcome may depend on where the test's temporary directory is. Such a test gets
+    /// no `NODE_TEST_DIR`, as in the upstream runner. The permission model can deny access to that
     /// directory, and `common/assertSnapshot.js` compares output that may contain its path.
     pub depends_on_temp_location: bool,
 }

@@ -31,8 +31,9 @@ const HARNESS_DIR: &str = "harness";
 /// Harness files for every test that is not `raw`. Asynchronous tests also need `ASYNC_INCLUDE`.
 const DEFAULT_INCLUDES: [&str; 2] = ["assert.js", "sta.js"];
 const ASYNC_INCLUDE: &str = "doneprintHandle.js";
-/// A harness file that declares an empty function `print`. The declaration is hoisted, so no code in the harness
-/// can save the real function first. Until April 2025, about 1,400 tests in `staging/sm` included this file.
+/// A harness file that declares an empty function `print`. The declaration is hoisted, so no code
+/// in the harness can save the real function first. Until April 2025, about 1,400 tests in
+/// `staging/sm` included this file.
 const SILENCING_INCLUDE: &str = "sm/non262.js";
 
 /// Strings that suggest that a test imports something: the keyword, and part of the name of a
@@ -175,7 +176,8 @@ impl Test262SourceInfo {
         goal: &GoalInvocation,
         file: &[HostTemplatePiece],
     ) -> ProgressMarkers {
-        // A test that cannot print a mark is judged by its exit code and its error, like a `raw` test.
+        // A test that cannot print a mark is judged by its exit code and its error, like a `raw`
+        // test.
         if self
             .matter
             .includes

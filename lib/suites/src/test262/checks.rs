@@ -27,7 +27,8 @@ pub struct HostCheckResult {
 }
 
 impl HostCheck {
-    /// Returns a test262 name for this check, so that the host's skip rules for directories can be applied to it.
+    /// Returns a test262 name for this check, so that the host's skip rules for directories can be
+    /// applied to it.
     pub fn test_name(&self) -> &'static str {
         if self.title == INTL.title {
             "intl402/check"

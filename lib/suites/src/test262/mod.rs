@@ -164,8 +164,8 @@ impl Test262Loader {
             && let Some(why) = why_not_warm(warming, &host, &program).transpose()
         {
             warming.end();
-            // Only warn if `--warm` is on the command line. A configured default is silently ignored if it
-            // cannot apply.
+            // Only warn if `--warm` is on the command line. A configured default is silently
+            // ignored if it cannot apply.
             if run.options.origins.is_typed(key!(Test262Options.warm)) {
                 warnings.push(why?);
             }
@@ -250,7 +250,8 @@ impl SuiteLoader for Test262Loader {
     }
 }
 
-/// Returns the command that fetches test262 into a directory of a project, at `commit` if that is pinned.
+/// Returns the command that fetches test262 into a directory of a project, at `commit` if that is
+/// pinned.
 pub fn fetch_command(root: &ReadRoot, dir: &Path, commit: Option<&CommitHash>) -> String {
     submodules::fetch_command(root, dir, REPOSITORY, commit)
 }

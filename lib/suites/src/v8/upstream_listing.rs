@@ -42,13 +42,15 @@ const CORE_MODULES: [&str; 7] = [
 ];
 /// The class in `outproc/base.py` that compares a test's output with a file.
 pub const EXPECTED_FILE_JUDGE: &str = "ExpectedOutProc";
-/// The judges that depend on [`EXPECTED_FILE_JUDGE`]: the class itself, and the modules that subclass it.
+/// The judges that depend on [`EXPECTED_FILE_JUDGE`]: the class itself, and the modules that
+/// subclass it.
 const EXPECTED_FILE_JUDGES: [&str; 3] = [EXPECTED_FILE_JUDGE, "message", "webkit"];
 /// With more selections than this in a large suite, loading them takes longer than starting Python.
 const MAX_UNDIVIDED: usize = 500;
 /// The suites that are large enough to be queried in parts.
 const LARGE_SUITES: [&str; 2] = ["mjsunit", "test262"];
-/// The maximum number of parts. Each part starts Python and reads the status files, so more would gain little.
+/// The maximum number of parts. Each part starts Python and reads the status files, so more would
+/// gain little.
 const MAX_PARTS: usize = 16;
 
 /// Returns the query for `runner verify`, which lists the tests of these selectors with V8's
@@ -174,8 +176,8 @@ pub fn is_known_config(tree: &V8Tree, suite: &str, config_file: &Path) -> bool {
     known_code(tree).matches_any_version(suite, tree.run.root(), &[config_file])
 }
 
-/// Returns the path of a Python module that implements this [judge](crate::interface::UpstreamTest::judge),
-/// if the module's code matches no known version.
+/// Returns the path of a Python module that implements this
+/// [judge](crate::interface::UpstreamTest::judge), if the module's code matches no known version.
 pub fn unknown_judging(tree: &V8Tree, judge: &str, config_file: &Path) -> Option<String> {
     if !has_checked_runner(tree, config_file) {
         return None;
@@ -189,8 +191,8 @@ pub fn unknown_judging(tree: &V8Tree, judge: &str, config_file: &Path) -> Option
             return None;
         }
         let code = root.text(&file).unwrap_or_default();
-        // V8 changes `ExpectedOutProc` far more often than the rest of `base.py`. For a judge that does not
-        // use this class, it is enough that the rest of the module is known.
+        // V8 changes `ExpectedOutProc` far more often than the rest of `base.py`. For a judge that
+        // does not use this class, it is enough that the rest of the module is known.
         let is_used_part_known = || {
             module == "base"
                 && !EXPECTED_FILE_JUDGES.contains(&judge)

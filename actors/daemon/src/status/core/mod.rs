@@ -597,7 +597,8 @@ impl StatusCore {
                 reason = format!("it does not trust this machine ({end})");
                 cause = LinkFailure::Distrust;
             } else if *end == LinkEnd::PortClosed {
-                // The host refused the connection, so it is up, and its daemon has probably stopped.
+                // The host refused the connection, so it is up, and its daemon has probably
+                // stopped.
                 reason = format!("no peerd is listening on TCP port {port}");
             } else if end.is_no_answer() {
                 reason = format!("TCP port {port} does not answer ({end})");

@@ -2,7 +2,8 @@
 //! decides whether to accept the result.
 //!
 //! Only an expected pass is accepted. After any other result, the test runs again in a new process,
-//! where our output limits and stack traces apply, and whose command is the one that the report prints.
+//! where our output limits and stack traces apply, and whose command is the one that the report
+//! prints.
 
 use flotilla_messages::fork_server::ForkRequest;
 use flotilla_messages::port::work::JudgedRun;
@@ -15,8 +16,9 @@ use super::process::until_judged;
 use crate::executor::{JudgedResult, LeaseResult};
 use crate::pool::persistent::SlotProcess;
 
-/// The number of idle servers that a pool keeps, in addition to two per slot. Each variant needs its
-/// own servers, V8 runs its unit tests in eight variants, and consecutive tests use different variants.
+/// The number of idle servers that a pool keeps, in addition to two per slot. Each variant needs
+/// its own servers, V8 runs its unit tests in eight variants, and consecutive tests use different
+/// variants.
 const SPARE_SERVERS: usize = 16;
 
 /// The result of running a test in a fork server.
@@ -31,7 +33,8 @@ enum ServerResult {
 }
 
 impl RunningAttempt<'_> {
-    /// Runs the test in a fork server if it is eligible, and in a new process unless it passes there.
+    /// Runs the test in a fork server if it is eligible, and in a new process unless it passes
+    /// there.
     pub(super) fn run_in_server_or_cold(&mut self, case: TestCase) -> LeaseResult {
         let served = match ForkRequest::of(&case) {
             Some(request) if self.may_use_server(&case) => self.try_server(&case, &request),
@@ -49,8 +52,8 @@ impl RunningAttempt<'_> {
         {
             match served {
                 ServerResult::Failed(run) => cold.run.persistent_attempt = Some(Box::new(run)),
-                // The test works in a new process, so the server is at fault. Disable fork servers, or
-                // later tests would probably wait for one in vain too.
+                // The test works in a new process, so the server is at fault. Disable fork servers,
+                // or later tests would probably wait for one in vain too.
                 ServerResult::NeverAnswered => self.shared_state.unit_test_servers.kill_all(),
                 ServerResult::Passed(_) | ServerResult::Inconclusive => {}
             }
@@ -135,7 +138,8 @@ impl RunningAttempt<'_> {
             return ServerResult::Inconclusive;
         }
         let mut run = self.evidence(case).complete(output, judgement);
-        // The report shows this attempt with the command for a new process, so note that it ran in the fork server.
+        // The report shows this attempt with the command for a new process, so note that it ran in
+        // the fork server.
         match &mut run.judgement.why {
             Some(why) => why.message += " (in the fork server)",
             None => run.judgement.why = Some("failed in the fork server".into()),

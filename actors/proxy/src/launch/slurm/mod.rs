@@ -4,12 +4,14 @@
 //! [`SlurmPilots`] submits the job, opens a [`JoinListener`] with a fresh secret, and polls the queue
 //! for the state of pilots that have not connected.
 //!
-//! A pilot stores its inputs in the node's temporary directory or, if that is mounted `noexec` or is in memory,
-//! under `launch.slurm.directory`. The pilot removes its inputs on exit, unless it receives SIGKILL.
-//! `launch.slurm.store` is never removed. If the submitting machine goes down, pilots exit after 10 s.
+//! A pilot stores its inputs in the node's temporary directory or, if that is mounted `noexec` or
+//! is in memory, under `launch.slurm.directory`. The pilot removes its inputs on exit, unless it
+//! receives SIGKILL. `launch.slurm.store` is never removed. If the submitting machine goes down,
+//! pilots exit after 10 s.
 //!
-//! Slurm's commands inherit the user's Slurm environment variables, except for `SQUEUE_*`, `SCANCEL_*`,
-//! `SBATCH_WAIT` and `SBATCH_ERROR`. The secret is passed in a file of mode 0600, which is removed with the job.
+//! Slurm's commands inherit the user's Slurm environment variables, except for `SQUEUE_*`,
+//! `SCANCEL_*`, `SBATCH_WAIT` and `SBATCH_ERROR`. The secret is passed in a file of mode 0600,
+//! which is removed with the job.
 
 mod job;
 

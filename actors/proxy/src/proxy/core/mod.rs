@@ -101,7 +101,8 @@ pub enum Input {
     Assign(Vec<Lease>),
     /// The cases for some leases have been built, in lease order.
     Made(Vec<(LeaseId, CaseResult)>),
-    /// Answer this lease with the given result instead of sending its case to the peer. Precedes [`Input::Made`].
+    /// Answer this lease with the given result instead of sending its case to the peer. Precedes
+    /// [`Input::Made`].
     Unsent(LeaseId, LeaseResult),
     /// Whether all of a gateway's work is waiting in its service's queue.
     Queued(bool),

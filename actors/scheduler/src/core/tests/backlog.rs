@@ -24,7 +24,8 @@ fn bob_is_busy(options: SchedulerOptions) -> Run {
     run
 }
 
-/// Returns a run in which bob has passed test 0, and this machine has reproduced bob's next four failures.
+/// Returns a run in which bob has passed test 0, and this machine has reproduced bob's next four
+/// failures.
 fn with_allowance(options: SchedulerOptions) -> Run {
     let mut run = bob_is_busy(options);
     run.pass(BOB);
@@ -35,7 +36,8 @@ fn with_allowance(options: SchedulerOptions) -> Run {
     run
 }
 
-/// Fails the executor's `count` oldest tests with `message`, and returns how many failures were accepted unchecked.
+/// Fails the executor's `count` oldest tests with `message`, and returns how many failures were
+/// accepted unchecked.
 fn fail(run: &mut Run, executor: ExecutorId, message: &str, count: usize) -> usize {
     let verdicts = (0..count).flat_map(|_| run.end_oldest(executor, failure(message)).verdicts());
     verdicts
@@ -72,7 +74,8 @@ fn a_peer_is_marked_as_failing_if_it_fails_a_test_that_has_been_fixed() {
     });
     fail(&mut run, BOB, COMMON, 40);
     run.pass(HERE);
-    // Bob fails both repeats of the test that passed locally, so the cross-check overrules bob's failure.
+    // Bob fails both repeats of the test that passed locally, so the cross-check overrules bob's
+    // failure.
     fail(&mut run, BOB, COMMON, 2);
     assert_eq!(fail(&mut run, HERE, COMMON, 8), 0);
 }

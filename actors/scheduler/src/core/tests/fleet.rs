@@ -122,8 +122,9 @@ impl History {
             let key = history_key(&fake::case(CaseId(test), &["true"]).id);
             recorded.insert(key, Duration::from_millis(millis));
         }
-        // These keys come from the test cases and don't match the entries' history keys. The durations
-        // therefore determine when early checks start, but don't affect the order of tests.
+        // These keys come from the test cases and don't match the entries' history keys. The
+        // durations therefore determine when early checks start, but don't affect the order of
+        // tests.
         let options = SchedulerOptions {
             expected_duration: Box::new(move |key| recorded.get(&key).copied()),
             ..options
@@ -541,8 +542,8 @@ fn a_broken_machine_causes_no_false_failure() {
     sample(0..25).for_each(check_broken_machines);
 }
 
-/// Simulates the worst case for unchecked failures: healthy tests fail on all peers with the same cause
-/// as the real failures.
+/// Simulates the worst case for unchecked failures: healthy tests fail on all peers with the same
+/// cause as the real failures.
 fn check_shared_defect(seed: u64) {
     for check_policy in [CrossCheckPolicy::On, CrossCheckPolicy::Local] {
         let dice = &mut Rng::with_seed(seed);

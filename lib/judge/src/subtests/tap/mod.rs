@@ -6,9 +6,10 @@
 //! failure.
 //!
 //! The lines after `not ok` are the failure's message, whether they are YAML, comments or plain
-//! text. A parent that fails only because a child failed is not reported as a subtest. A trailing duration, such as `#
-//! time=3ms` or `in 3ms`, is removed from the name. Unnamed assertions of the `tape` framework are identified by
-//! position, so adding one can make expectations refer to the wrong assertions.
+//! text. A parent that fails only because a child failed is not reported as a subtest. A trailing
+//! duration, such as `# time=3ms` or `in 3ms`, is removed from the name. Unnamed assertions of the
+//! `tape` framework are identified by position, so adding one can make expectations refer to the
+//! wrong assertions.
 
 mod diagnostics;
 
@@ -40,8 +41,8 @@ static DIRECTIVE: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"^(?i:skip|
 /// Matches failure lines that must not be ignored, regardless of their indentation.
 static FAILURE: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"^\s*(?:not ok\b|(?i:bail out!))"));
-/// Matches node:test's report of an error that occurred after a test ended. The only other sign of such an error is
-/// the exit code, which is nonzero anyway if the file has a known failure.
+/// Matches node:test's report of an error that occurred after a test ended. The only other sign of
+/// such an error is the exit code, which is nonzero anyway if the file has a known failure.
 static LATE_ERROR: LazyLock<Regex> = LazyLock::new(|| {
     constant_regex(
         r#"^# (?:Error|Warning): (?:Test .*|A resource) generated asynchronous activity after the test ended\."#,

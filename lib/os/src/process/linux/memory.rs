@@ -56,7 +56,8 @@ impl MemoryWatch {
             MemoryLimit::All(bytes) => bytes,
             MemoryLimit::Descendants(bytes) => {
                 // Until a child of the debugger has started the test's program, it is a copy of the
-                // debugger and reports the debugger's memory. On a busy machine, that can last a while.
+                // debugger and reports the debugger's memory. On a busy machine, that can last a
+                // while.
                 let program = |it: &ProcessMemory| it.thread_dir.join("exe").read_link().ok();
                 let debugger = processes.iter().find(|process| process.pid == leader);
                 let debugger = debugger.and_then(program);

@@ -161,8 +161,8 @@ unsafe fn next_definition(name: *const c_char) -> *mut c_void {
         unsafe extern "C" fn(*mut c_void, *const c_char, *const c_char) -> *mut c_void;
     // SAFETY: All strings end with NUL, and `dlvsym` has that signature.
     unsafe {
-        // Before glibc 2.36, `dlsym` finds the oldest `realpath`, which rejects a null buffer. musl has
-        // no versions, and no `dlvsym`.
+        // Before glibc 2.36, `dlsym` finds the oldest `realpath`, which rejects a null buffer. musl
+        // has no versions, and no `dlvsym`.
         if strcmp(name, c"realpath".as_ptr()) == 0
             && let dlvsym = dlsym(RTLD_NEXT, c"dlvsym".as_ptr())
             && let Some(dlvsym) = transmute::<*mut c_void, Option<VersionLookup>>(dlvsym)

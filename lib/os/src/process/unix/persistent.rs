@@ -201,8 +201,8 @@ impl ProcessSlot {
     ) -> Result<ProcessOutput, PersistentProcessError> {
         let answer =
             |stdout: &NonBlockingStream<'_>| ForkResponse::parse(stdout.kept(), limits.cap);
-        // Capture more than any valid response needs, so that the parser rejects an oversized one before the stream is
-        // truncated.
+        // Capture more than any valid response needs, so that the parser rejects an oversized one
+        // before the stream is truncated.
         let cap = limits.cap.saturating_add(2 * MAX_HEADER);
         let (printed, response) = self.exchange(
             server,
@@ -274,8 +274,8 @@ impl ProcessSlot {
         })
     }
 
-    /// Sends a request, and waits until `answer` finds the response in standard output. Returns everything that the
-    /// process has printed meanwhile, and the response that `answer` parsed.
+    /// Sends a request, and waits until `answer` finds the response in standard output. Returns
+    /// everything that the process has printed meanwhile, and the response that `answer` parsed.
     fn exchange<T>(
         &mut self,
         engine: &mut PersistentProcess,

@@ -107,7 +107,8 @@ impl FailureBlock {
             ));
         } else if let Some(note) = failure::cross_check_note(report)
             && !report.flaky()
-            // There can be thousands of failures without a cross-check, so the footer prints their number instead.
+            // There can be thousands of failures without a cross-check, so the footer prints their
+            // number instead.
             && !report.is_not_checked()
         {
             notes.push(note);
@@ -328,7 +329,8 @@ impl FailureBlock {
         if !self.counts {
             return None;
         }
-        // Merged runs may have different settings, so print the full command from the test's own run.
+        // Merged runs may have different settings, so print the full command from the test's own
+        // run.
         if !context.origins.is_empty() && !attempt.as_expected {
             let command = context.runner_command(case, &[])?;
             return Some(("Rerun:", with_bytes_shown(&command).into_owned()));

@@ -6,9 +6,10 @@
 //! whether there are few failures (all are shown) or many (a sample is shown). The size of
 //! that sample is the run's [`FailureDisplayLimit`].
 //!
-//! If more than ten tests fail, a terminal shows the first few blocks, and one example of each outcome. A log shows up
-//! to 20 blocks, but only one for a cause with more than ten failures. Up to 100 further failures get one line each,
-//! rarest cause first. To group a file's failures, a block may be delayed by up to ten seconds.
+//! If more than ten tests fail, a terminal shows the first few blocks, and one example of each
+//! outcome. A log shows up to 20 blocks, but only one for a cause with more than ten failures. Up
+//! to 100 further failures get one line each, rarest cause first. To group a file's failures, a
+//! block may be delayed by up to ten seconds.
 
 mod already_shown;
 mod block;

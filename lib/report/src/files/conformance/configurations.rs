@@ -56,8 +56,8 @@ impl ConfigurationScores {
 
     /// Returns the data of each score view.
     ///
-    /// `partial` maps a configuration's label to the reason why its score is partial. If the map is empty, the reason
-    /// `whole_run` applies to every score.
+    /// `partial` maps a configuration's label to the reason why its score is partial. If the map is
+    /// empty, the reason `whole_run` applies to every score.
     pub fn view_data(&self, partial: &BTreeMap<String, String>, whole_run: Option<&str>) -> Value {
         let data = |(label, scores): (Option<&String>, _)| {
             let mut data = view_data(scores);

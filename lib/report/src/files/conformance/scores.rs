@@ -141,8 +141,8 @@ impl FailureCause {
     }
 
     fn new(mut reason: FailureReason, line: Option<usize>, root: &str) -> Self {
-        // `without_paths` ends a path at a space. Replace the spaces in the project's root first, or the rest of the
-        // root would be published.
+        // `without_paths` ends a path at a space. Replace the spaces in the project's root first,
+        // or the rest of the root would be published.
         let message = plain_message(&reason.message).replace(root, &root.replace(' ', "_"));
         reason.message = without_paths(&message);
         Self {
@@ -153,8 +153,8 @@ impl FailureCause {
     }
 }
 
-/// Replaces absolute paths with `FILE` in text that will be published. A space is assumed to end a path, so that the
-/// failure's reason after it is preserved.
+/// Replaces absolute paths with `FILE` in text that will be published. A space is assumed to end a
+/// path, so that the failure's reason after it is preserved.
 pub fn without_paths(text: &str) -> String {
     static PATH: LazyLock<Regex> = LazyLock::new(|| {
         constant_regex(
@@ -474,8 +474,8 @@ impl ScoreAccumulator {
             _ => name.suite == TEST262,
         };
         let labels = labels.unwrap_or_default();
-        // Split off WPT's variant first, since its query string may contain slashes. In other suites, `#` and `?`
-        // are part of a file's name.
+        // Split off WPT's variant first, since its query string may contain slashes. In other
+        // suites, `#` and `?` are part of a file's name.
         let (path, variant) = match name.suite.as_str() {
             WPT => split_variant(&name.name),
             _ => (name.name.as_str(), ""),

@@ -7,29 +7,29 @@
 //!
 //! # The rules
 //!
-//! - Each test that ran gets the fewest lines that describe its results. A test keeps its expectation if it
-//!   did not run, or if a later list overrides the updated one.
-//! - A line is *flaky* if it has `PASS` and another outcome other than `MISSING`, or if it is `ERROR MISSING`
-//!   for a harness. Outcomes are added to a flaky line, but never removed. A flaky test only gets such a line
-//!   if it would otherwise fail the run.
-//! - On a line that is not flaky, a pass removes all failures, except that a pass close to the timeout keeps
-//!   `TIMEOUT`. A new failure replaces the line's failure if there is only one (`TIMEOUT` is kept), and is
-//!   otherwise added.
-//! - If a flaky pattern matches a test, the test's new line includes the pattern's outcomes, except that it
-//!   only includes `PASS` if the test passed.
+//! - Each test that ran gets the fewest lines that describe its results. A test keeps its
+//!   expectation if it did not run, or if a later list overrides the updated one.
+//! - A line is *flaky* if it has `PASS` and another outcome other than `MISSING`, or if it is
+//!   `ERROR MISSING` for a harness. Outcomes are added to a flaky line, but never removed. A flaky
+//!   test only gets such a line if it would otherwise fail the run.
+//! - On a line that is not flaky, a pass removes all failures, except that a pass close to the
+//!   timeout keeps `TIMEOUT`. A new failure replaces the line's failure if there is only one
+//!   (`TIMEOUT` is kept), and is otherwise added.
+//! - If a flaky pattern matches a test, the test's new line includes the pattern's outcomes, except
+//!   that it only includes `PASS` if the test passed.
 //! - An unexpected OOM kill isn't recorded, and without `--stress`, neither is a crash that passed
 //!   on a retry. `runner` records the rest, prints the line to add by hand, and exits with code 1.
 //! - If a test passes, but is listed as failing in a file that `runner` can't write, such as
 //!   `test262_errors.txt`, the test gets a `PASS` line and `runner` reports that file.
 //! - Comments, patterns, markers and `SKIP` are kept. If any line changes, lines are sorted, but
 //!   not past a comment, a pattern or a blank line.
-//! - A variant that was not selected gets the new expectation of `default`, if both had the same expectation
-//!   and no status file or table distinguishes them.
-//! - If a suite or directory is selected entirely, a complete run (not a replay) removes the generated lines
-//!   of its deleted files and WPT variants. Other lines that match no test are only reported, such as those
-//!   for tests outside a sparse checkout or in an empty submodule.
-//! - A merge conflict is resolved if the run has results for all generated lines in it, and each flaky or
-//!   `SKIP` line in it appears on both sides.
+//! - A variant that was not selected gets the new expectation of `default`, if both had the same
+//!   expectation and no status file or table distinguishes them.
+//! - If a suite or directory is selected entirely, a complete run (not a replay) removes the
+//!   generated lines of its deleted files and WPT variants. Other lines that match no test are only
+//!   reported, such as those for tests outside a sparse checkout or in an empty submodule.
+//! - A merge conflict is resolved if the run has results for all generated lines in it, and each
+//!   flaky or `SKIP` line in it appears on both sides.
 //! - A run of several builds, or with a stale submodule, is rejected. An interrupted or empty run,
 //!   or a truncated log, changes nothing.
 

@@ -268,7 +268,8 @@ impl BuildMatrix {
         &self.gaps
     }
 
-    /// Returns the distinct `TZ` variables, as name and value, that a rerun restores for individual tests.
+    /// Returns the distinct `TZ` variables, as name and value, that a rerun restores for individual
+    /// tests.
     pub fn restored_zones(&self) -> BTreeSet<(String, String)> {
         let restored = self.first().run.options.restored.values();
         restored
@@ -276,8 +277,9 @@ impl BuildMatrix {
             .collect()
     }
 
-    /// Whether a test of `suite` that is missing from these builds cannot be selected in any other build
-    /// either. That is the case if the suite is excluded, or if its tests are not listed by a program.
+    /// Whether a test of `suite` that is missing from these builds cannot be selected in any other
+    /// build either. That is the case if the suite is excluded, or if its tests are not listed by a
+    /// program.
     pub fn knows_tests_of(&self, suite: &str) -> bool {
         let tree = self.first();
         tree.selection_filters.is_dropped(suite)
@@ -302,8 +304,8 @@ impl BuildMatrix {
             .any(|suite| suite.filter.prefixes().any(str::is_empty))
     }
 
-    /// Returns the stable IDs of the selected tests, or `None` if there are more than `limit`, or if the selection
-    /// [has a whole suite](Self::has_whole_suite).
+    /// Returns the stable IDs of the selected tests, or `None` if there are more than `limit`, or
+    /// if the selection [has a whole suite](Self::has_whole_suite).
     pub fn few_ids(&self, limit: usize) -> Option<Vec<String>> {
         // Counting the files first avoids reading the sources of a large selection.
         if self.has_whole_suite() || self.trees().flat_map(TestTree::tests).nth(limit).is_some() {
@@ -558,7 +560,8 @@ impl BuildMatrix {
         let mut made = instance.case_with_seed(seed);
         let name = match &mut made {
             Ok(case) => {
-                // The seed is an argument of the fork server, so tests with different seeds cannot share a server.
+                // The seed is an argument of the fork server, so tests with different seeds cannot
+                // share a server.
                 case.has_fork_server &= !self.repeats.varies_seed() && !tree.has_mixed_seeds;
                 &mut case.name
             }

@@ -195,7 +195,8 @@ impl HostFile {
     }
 }
 
-/// An older release of a shell, which has the same name as the current one but needs another shipped host.
+/// An older release of a shell, which has the same name as the current one but needs another
+/// shipped host.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 struct OlderRelease {
@@ -733,8 +734,8 @@ impl HostConfig {
     }
 }
 
-/// Parses the value of `cwd`, which must be `/` or a directory inside the project. Any other directory might
-/// not exist on a peer.
+/// Parses the value of `cwd`, which must be `/` or a directory inside the project. Any other
+/// directory might not exist on a peer.
 fn working_directory(dir: String) -> Result<CommandArg, &'static str> {
     let is_plain = |part| matches!(part, Component::Normal(_) | Component::CurDir);
     if dir == ProcessSetup::TOP_DIR {

@@ -52,8 +52,8 @@ fn the_prelude_for_d8_needs_no_more_than_es2015() {
     }
 }
 
-/// Error output captured from real shells, whose versions are in tests/conformance/README.md. The samples for
-/// d8 were reconstructed from its source code.
+/// Error output captured from real shells, whose versions are in tests/conformance/README.md. The
+/// samples for d8 were reconstructed from its source code.
 const REPORTS: [(&str, ErrorPhase, &str, &str); 26] = [
     (
         "qjs",

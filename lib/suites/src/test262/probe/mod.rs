@@ -419,7 +419,8 @@ impl ShellProbe {
         results.into_iter().map(result).collect()
     }
 
-    /// Returns whether the host would skip a test with the same name, frontmatter and code as this check.
+    /// Returns whether the host would skip a test with the same name, frontmatter and code as this
+    /// check.
     fn is_skipped(&self, host: &HostConfig, check: &HostCheck) -> Result<bool, HostError> {
         let (_, source) = self.write_check(host, check, "check")?;
         let rule = host.skip_reason(check.test_name(), &source.matter, check.code.as_bytes());
@@ -524,8 +525,8 @@ impl ShellProbe {
         if draft.has("Symbol") {
             self.choose_module_sections(&mut draft)?;
         }
-        // Only an ordinary failure means that the shell lacks `import()`. A crash or a hang is an engine bug,
-        // so the tests that use `import()` must still run.
+        // Only an ordinary failure means that the shell lacks `import()`. A crash or a hang is an
+        // engine bug, so the tests that use `import()` must still run.
         let imported = self.attempt(&draft.host()?, &checks::DYNAMIC_IMPORT)?;
         draft.lacks_dynamic_import = imported.is_some_and(|(judge, output)| {
             flotilla_judge::judge(&judge, &output, None).outcome == Outcome::Fail

@@ -1,10 +1,12 @@
-//! Tells apart releases and builds of a shell that have the same name, but need different shipped hosts.
+//! Tells apart releases and builds of a shell that have the same name, but need different shipped
+//! hosts.
 
 use super::ShellProbe;
 use crate::interface::ProjectConfig;
 use crate::test262::host::HostConfig;
 
-/// Returns the shipped host for the release of a run's shell. `kind` is the host for its current release.
+/// Returns the shipped host for the release of a run's shell. `kind` is the host for its current
+/// release.
 pub(super) fn kind_for_run(kind: &'static str, run: &ProjectConfig) -> &'static str {
     // Most shells have a single host, so their runs need not create a probe's temporary directory.
     if HostConfig::alternatives(kind).is_empty() {

@@ -28,7 +28,8 @@ pub struct LocatedBuild {
 /// Finds the build that the options select, trying in order:
 /// - `--outdir` and its `build` subdirectory, where V8's runner looks;
 /// - `OUTDIR/ARCH.MODE`, if both `--arch` and `--mode` are given;
-/// - the only build in `out/*/` and `out.gn/*/`. If `--outdir` is given, the build must be directly inside it.
+/// - the only build in `out/*/` and `out.gn/*/`. If `--outdir` is given, the build must be directly
+///   inside it.
 ///
 /// # Errors
 /// A configuration cannot be read, or there are several builds and no option selects one.
