@@ -194,7 +194,11 @@ fn keys_of_table(schema: &Value, table: &Value, prefix: &str, level: &str) -> St
             items.push_str(&linked_item(&anchor, name, Some(kind(form)), &text));
             continue;
         };
-        let inner = keys_of_table(schema, inner, &format!("{prefix}{name}."), level);
+        let inner = match heading.as_str() {
+            // It has the keys of `[judge]`, which are already listed.
+            "[override.judge]" => String::new(),
+            _ => keys_of_table(schema, inner, &format!("{prefix}{name}."), level),
+        };
         write!(sections, "\n{level} `{heading}`\n\n{description}\n{inner}").unwrap();
     }
     if items.is_empty() {

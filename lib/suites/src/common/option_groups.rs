@@ -20,9 +20,9 @@ option_group! {
         #[arg(long, value_name = "builtin|PATH", display_order = 1)]
         pub shell: Option<String> [name_or_path chooses_build],
 
-        /// Build directory. If runner.toml names build/myjs, --outdir asan tests asan/myjs. For V8,
-        /// v8_build_config.json must be in DIR or DIR/build. For Node.js, node must be in DIR or
-        /// DIR/Release. Both accept a comma-separated list [default: out].
+        /// Build directory. If the configured engine is build/myjs, then DIR/myjs is tested. For
+        /// V8, v8_build_config.json must be in DIR or DIR/build. For Node.js, node must be in DIR
+        /// or DIR/Release. Both accept a comma-separated list [default: out].
         #[arg(long, value_name = "DIR")]
         pub outdir: Option<PathBuf> [chooses_build],
 
