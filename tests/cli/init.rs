@@ -52,6 +52,20 @@ fn a_bare_run_follows_and_a_second_init_adds_test262() {
 }
 
 #[test]
+fn own_tests_get_a_suite_beside_test262_even_if_they_contain_it() {
+    for checkout in ["test262", "tests/vendor/test262"] {
+        let tree = project(r#"exec $JS "$@""#);
+        support::copy(&support::test262::checkout().root(), &tree.path(checkout));
+        let init = runner(&tree, "init --shell ./myjs", 0);
+        assert_output(&init, 0, &["Wrote tests/suite.toml"]);
+        let listed = runner(&tree, "--list", 0).stdout();
+        let own = listed.lines().filter(|name| name.starts_with("tests/"));
+        assert_eq!(own.count(), 3, "{listed}");
+        assert!(listed.contains("test262/built-ins/Array/pass"), "{listed}");
+    }
+}
+
+#[test]
 fn keys_that_would_land_in_a_table_are_only_printed() {
     let tree = project("exec $JS \"$@\"");
     let settings = "shell = './myjs'\n[profile.ci]\njobs = 1\n";

@@ -134,9 +134,12 @@ pub fn main(
         project.guesses.clear();
     }
     let is_described = project.has_known_tests();
-    let mut folder = TestFolder::find(&root);
+    let checkouts = Vec::from_iter(project.test262.iter().chain(&project.wpt));
+    let mut folder = TestFolder::find(&root, &checkouts);
+    let has_only_checkouts = !checkouts.is_empty() && !project.has_suites;
     project.has_javascript_tests = folder.as_ref().is_some_and(TestFolder::is_javascript);
-    folder.take_if(|_| is_described);
+    // Beside test262 or WPT, a bare run would otherwise be green without the project's own scripts.
+    folder.take_if(|folder| is_described && !(has_only_checkouts && folder.is_javascript()));
     if folder.is_some() {
         project.has_suites = true;
         if !project.has_javascript_tests {
@@ -188,6 +191,15 @@ pub fn main(
             let step = "save the suite.toml, then: runner";
             steps.insert(0, (step.into(), "see which tests fail".into()));
         }
+        Some(_)
+            if project
+                .shells
+                .first()
+                .is_some_and(|shell| is_test262_driver(shell)) =>
+        {
+            let why = "run the project's own tests too, with the arguments that this engine needs";
+            steps.push(("runner help suites".into(), why.into()));
+        }
         Some(folder) => folder.write_suite()?,
         None => {}
     }
@@ -227,6 +239,11 @@ pub fn main(
     }
     print(&text)?;
     Ok(ExitCode::Success)
+}
+
+/// Whether a program only runs test262, rather than any script in its argument.
+fn is_test262_driver(shell: &Path) -> bool {
+    HostConfig::kind_of_shell(shell).is_some_and(|kind| PREFERRED_HOSTS.contains(&kind))
 }
 
 fn is_built(shell: &Path) -> bool {

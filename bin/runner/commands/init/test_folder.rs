@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::OperatingSystem;
-use walkdir::WalkDir;
+use walkdir::{DirEntry, WalkDir};
 
 use crate::runner::commands::error::CommandError;
 use crate::runner::commands::output::{create, print};
@@ -36,14 +36,21 @@ pub struct TestFolder {
     name: &'static str,
     extension: String,
     files: Vec<PathBuf>,
+    /// Globs for the checkouts of other suites in the folder.
+    excluded: Vec<String>,
 }
 
 impl TestFolder {
-    /// Looks for such files in a project.
-    pub fn find(root: &Path) -> Option<Self> {
+    /// Looks for such files in a project, outside these checkouts.
+    pub fn find(root: &Path, checkouts: &[&PathBuf]) -> Option<Self> {
+        let is_own = |entry: &DirEntry| checkouts.iter().all(|dir| entry.path() != root.join(dir));
         let mut kinds: BTreeMap<_, Vec<PathBuf>> = BTreeMap::new();
         for name in ["test", "tests"] {
-            for entry in WalkDir::new(root.join(name)).into_iter().flatten() {
+            for entry in WalkDir::new(root.join(name))
+                .into_iter()
+                .filter_entry(is_own)
+                .flatten()
+            {
                 if let Some(extension) = entry.path().extension().and_then(|text| text.to_str())
                     && extension.chars().all(char::is_alphanumeric)
                     && !NOT_TESTS.contains(&extension)
@@ -61,7 +68,17 @@ impl TestFolder {
             }
         }
         let ((name, extension), files) = kinds.into_iter().max_by_key(|(_, files)| files.len())?;
+        let inner = checkouts
+            .iter()
+            .filter_map(|dir| dir.strip_prefix(name).ok());
+        let glob = |dir: &Path| {
+            format!(
+                "{}/**",
+                OperatingSystem::HOST.with_slashes(&dir.to_string_lossy())
+            )
+        };
         Some(Self {
+            excluded: inner.map(glob).collect(),
             name,
             extension,
             files,
@@ -129,6 +146,9 @@ impl TestFolder {
         let mut text = format!(
             "files = \"**/{files}.{extension}\"\ncommand = \"{program}{option} {{flags}} {{file}}\"\n"
         );
+        if !self.excluded.is_empty() {
+            text += &format!("exclude = {}\n", toml::Value::from(self.excluded.clone()));
+        }
         // With `judge.expected`, a test without such a file fails. Without it, wrong output passes.
         let (end, count) = self.golden_files();
         if 2 * count > self.files.len() {
