@@ -132,10 +132,11 @@ pub fn drain(home: &HomeDir, on: bool) -> Result<(), CommandError> {
 
 /// Asks the daemon to shut down and waits for it to exit. Returns its pid.
 fn shut_down(home: &HomeDir, now: bool) -> Result<u32, StopError> {
-    let identity = home.identity()?;
-    let Some(pid) = home.daemon_pid()? else {
+    if !home.path().exists() {
         return Err(StopError::NotRunning);
-    };
+    }
+    let pid = home.daemon_pid()?.ok_or(StopError::NotRunning)?;
+    let identity = home.identity()?;
     let mut timeout = END_TIMEOUT;
     let question = if now {
         DaemonRequest::Shutdown

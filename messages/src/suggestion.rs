@@ -10,6 +10,7 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
     let mut limit = length.min((length / 3).clamp(1, 8) + 1);
     let mut best = None;
     let mut prefix_match = None;
+    let mut plural = None;
     for candidate in candidates {
         let lower = candidate.to_lowercase();
         // The difference in length is a cheap lower bound for the distance.
@@ -23,6 +24,13 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
         if prefix_match.is_none() && length > 2 && lower.starts_with(&word) {
             prefix_match = Some(candidate);
         }
+        if lower.strip_suffix('s') == Some(&word) {
+            plural = Some(candidate);
+        }
+    }
+    // Among single mistakes, a missing plural is the likeliest.
+    if limit == 1 && best.is_some() {
+        best = plural.or(best);
     }
     best.or(prefix_match)
 }
@@ -58,6 +66,7 @@ mod tests {
         assert_eq!(nearest("mesage", suites), Some("message"));
         assert_eq!(nearest("MJSUNIT", suites), Some("mjsunit"));
         assert_eq!(nearest("mjs", suites), Some("mjsunit"));
+        assert_eq!(nearest("test", ["gtest", "tests"]), Some("tests"));
         assert_eq!(nearest("cctest", suites), None);
         assert_eq!(nearest("", suites), None);
         assert_eq!(

@@ -103,6 +103,8 @@ fn styled(line: &str, console: &Console) -> String {
         .iter()
         .any(|start| text.starts_with(start));
     let end = match text.find("  ") {
+        // A comment in an example of a file is no description.
+        Some(gap) if text[gap..].trim_start().starts_with('#') => return line.to_owned(),
         Some(gap) => gap,
         // The description is on the next line. Further right, this would be part of a description.
         None if is_typed && (1..=USAGE.len() + 1).contains(&indent.len()) => text.len(),

@@ -164,7 +164,7 @@ fn help_for_unknown(unknown: &[String], selection: &TestSelection) -> Option<Str
             similar.map(|name| format!("did you mean 'runner {name}'?"))
         }
         [_, _, ..] => Some(format!(
-            "a word doesn't match part of a name beside a suite, a path or a pattern; write '*{word}*'"
+            "words only match parts of names if all arguments do; otherwise write '*{word}*'"
         )),
         _ => None,
     }

@@ -31,6 +31,9 @@ pub fn exit_with_usage_error(command: &str, mut error: clap::Error) -> ! {
     for line in message.lines().filter(|line| !line.is_empty()) {
         if let Some(tip) = line.strip_prefix("  tip: ") {
             lines.push(format!("{HELP}{tip}"));
+        } else if let Some(values) = line.strip_prefix("  [possible values: ") {
+            let values = values.trim_end_matches(']');
+            lines.push(format!("{HELP}the possible values are {values}"));
         } else if !line.starts_with("For more information, try ") {
             lines.push(line.to_owned());
         }

@@ -22,7 +22,7 @@ option_group! {
 
         /// Build directory. If the configured engine is build/myjs, then DIR/myjs is tested. For
         /// V8, v8_build_config.json must be in DIR or DIR/build. For Node.js, node must be in DIR
-        /// or DIR/Release. Both accept a comma-separated list [default: out].
+        /// or DIR/Release. For those two, DIR may be a comma-separated list [default: out].
         #[arg(long, value_name = "DIR")]
         pub outdir: Option<PathBuf> [chooses_build],
 
