@@ -39,6 +39,16 @@ fn the_directory_of_the_tests_follows_the_build() {
     assert_output(&runner(&tree, "", 0), 0, &["1 passed"]);
     assert_output(&runner(&tree, "--outdir asan", 1), 1, &["unit/unit-a"]);
     runner(&tree, "--outdir asan asan/tests/unit-a", 1);
+
+    // A build without these tests can still run the other suites, but that isn't all tests.
+    tree.file("other/myjs", "");
+    tree.file("tests/s/suite.toml", SUITE);
+    tree.file("tests/s/sort.js", "");
+    let all = runner(&tree, "--outdir other", 1);
+    assert_output(&all, 1, &["unit has no tests in this build", "1 passed"]);
+    runner(&tree, "--outdir other --missing=skip", 0);
+    runner(&tree, "--outdir other sort", 0);
+    runner(&tree, "--outdir other unit", 5);
 }
 
 #[test]

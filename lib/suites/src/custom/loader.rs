@@ -255,6 +255,8 @@ impl SuiteLoader for CustomLoader {
         // Selecting a variant must not drop a project's tests. In a V8 checkout, a suite
         // without variants follows the rule of the suites around it.
         let always_runs = !config.uses_variants && run.rules.layout != TreeLayout::V8;
+        let lacks_build = (config.needs_build() && placeholder_values.build.is_none())
+            || (config.dir.contains("{build}") && !may_exist(test_dir.path()));
         let suite = CustomSuiteOpener {
             run,
             name: name.into(),
@@ -268,7 +270,7 @@ impl SuiteLoader for CustomLoader {
         Ok(RequestedSuite {
             name: name.to_owned(),
             dir,
-            needs_build: suite.config.needs_build(),
+            lacks_build,
             forced_variant: always_runs.then(|| DEFAULT.to_owned()),
             open: Box::new(|opening| suite.open(opening)),
         })

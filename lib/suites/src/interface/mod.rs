@@ -113,8 +113,9 @@ pub struct RequestedSuite<'a> {
     pub name: String,
     /// The suite's directory.
     pub dir: PathBuf,
-    /// Whether the suite cannot run without a build, even in a run that uses another engine.
-    pub needs_build: bool,
+    /// Whether the suite needs a build, even in a run that uses another engine, and there is none
+    /// or its tests are not in it.
+    pub lacks_build: bool,
     /// A variant in which the tests run even if it is not selected.
     pub forced_variant: Option<String>,
     /// Opens the suite.

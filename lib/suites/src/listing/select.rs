@@ -64,7 +64,7 @@ pub struct SelectionContext<'a> {
 struct SkippedSuites {
     /// Suites that no kind recognizes.
     unsupported: Vec<String>,
-    /// Suites whose shell cannot exist, because there is no build.
+    /// Suites whose shell or tests cannot exist, because they are not built.
     without_shell: Vec<String>,
 }
 
@@ -173,10 +173,12 @@ impl<'a> SelectionContext<'a> {
             without_shell,
         } = skipped;
         if self.run.rules.layout == TreeLayout::Plain {
+            let problem = match self.run.programs.dir() {
+                None => "needs a build, and there is none; name it",
+                Some(_) => "has no tests in this build; name another",
+            };
             unreachable.extend(without_shell.into_iter().map(|name| UnreachableSuite {
-                reason: format!(
-                    "the suite {name} needs a build, and there is none; name it with --outdir"
-                ),
+                reason: format!("the suite {name} {problem} with --outdir"),
                 name: Some(name),
             }));
         } else if !without_shell.is_empty() {
@@ -345,8 +347,6 @@ impl<'a> SelectionContext<'a> {
         skipped: &mut SkippedSuites,
     ) -> Result<Vec<RequestedSuite<'a>>, OpenError> {
         let mut suites: Vec<RequestedSuite<'a>> = Vec::new();
-        // Without a build, suites that need one of its programs cannot run.
-        let lacks_build = self.run.programs.dir().is_none();
         for selector in selectors {
             let exists = self.directories.contains(&selector.suite);
             let is_named = selector.origin == SelectorOrigin::Named;
@@ -356,7 +356,7 @@ impl<'a> SelectionContext<'a> {
             // A suite that the user specified must run, or the run fails. A suite that was only
             // selected through a group or pattern is skipped with a note if it cannot run.
             match self.candidate(&selector.suite)? {
-                Some(suite) if exists && !is_named && lacks_build && suite.needs_build => {
+                Some(suite) if exists && !is_named && suite.lacks_build => {
                     skipped.without_shell.push(selector.suite.clone());
                 }
                 Some(suite) if exists => suites.push(suite),

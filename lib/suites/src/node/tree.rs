@@ -218,7 +218,7 @@ impl SuiteLoader for NodeTree {
         Ok(RequestedSuite {
             name: name.to_owned(),
             dir,
-            needs_build: false,
+            lacks_build: false,
             forced_variant: None,
             open: Box::new(|opening: &OpenContext<'_>| self.open(opening)),
         })

@@ -243,7 +243,7 @@ impl SuiteLoader for Test262Loader {
         Ok(RequestedSuite {
             name: name.to_owned(),
             dir: self.checkout.to_path_buf(),
-            needs_build: false,
+            lacks_build: false,
             forced_variant: None,
             open: Box::new(|opening| self.open(opening)),
         })

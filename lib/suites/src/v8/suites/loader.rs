@@ -88,7 +88,7 @@ impl SuiteLoader for Arc<V8Tree> {
             })?;
         Ok(RequestedSuite {
             name: name.to_owned(),
-            needs_build: rules.shell != D8,
+            lacks_build: rules.shell != D8 && self.run.programs.dir().is_none(),
             forced_variant: self.forced_variant(rules, &dir),
             dir,
             open: Box::new(|opening: &OpenContext<'_>| {
