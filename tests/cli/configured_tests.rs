@@ -112,3 +112,30 @@ fn a_style_of_progress_that_is_also_a_profile_is_pointed_out() {
         );
     }
 }
+
+#[test]
+fn a_profile_whose_build_has_no_engine_reruns_without_one() {
+    let tree = Fixture::empty();
+    let profile = "[profile.unit]\noutdir = 'build/unit'\ntests = 'unit'";
+    tree.file("runner.toml", format!("shell = 'build/js/myjs'\n{profile}"));
+    tree.program("build/js/myjs", "#!/bin/sh\n");
+    tree.file("tests/js/suite.toml", "files = '*.js'");
+    tree.file("tests/js/a.js", "");
+    let suite = "dir = '{build}/tests'\nfiles = 'unit-*'\ncommand = '{file}'";
+    tree.file("tests/unit/suite.toml", suite);
+    runner(&tree, "js", 0);
+
+    tree.program("build/unit/tests/unit-a", "#!/bin/sh\nexit 1");
+    runner(&tree, "--profile unit", 1);
+    let elsewhere = runner(&tree, "--rerun-failed", 1).all();
+    assert!(
+        elsewhere.contains("--profile unit") && !elsewhere.contains("myjs"),
+        "{elsewhere}"
+    );
+    runner(&tree, "--profile unit --rerun-failed", 1);
+
+    tree.program("build/unit/tests/unit-a", "#!/bin/sh\n");
+    runner(&tree, "--profile unit --rerun-failed", 0);
+    // Now there is nothing to rerun.
+    runner(&tree, "--profile unit --rerun-failed", 0);
+}

@@ -260,8 +260,11 @@ impl TestPlan {
         {
             if matches!(intent, PlanIntent::Run | PlanIntent::Check) {
                 // Reject an ineffective option such as `--outdir`, or the empty rerun would make
-                // that build look green.
-                select(&mut setup.options, request, &snapshot);
+                // that build look green. Check the suites of an ordinary run, since a profile's
+                // build may lack the programs of the others.
+                let mut ordinary = request.clone();
+                ordinary.selection.rerun_failed = None;
+                select(&mut setup.options, &ordinary, &snapshot);
                 let build_matrix = setup.open(request.policy.command.repeats)?;
                 build_matrix
                     .trees()

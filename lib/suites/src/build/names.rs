@@ -46,6 +46,8 @@ impl BuildUnderTest {
             _ if !uses_engine => ShellChoice::FromTree,
             TestProgram::Builtin => ShellChoice::Builtin,
             TestProgram::Shell(_) if !self.has_named_engine() => ShellChoice::FromTree,
+            // This build is only for suites that need no engine.
+            TestProgram::Shell(_) if self.lacks_moved_engine() => ShellChoice::FromTree,
             TestProgram::Shell(path) => ShellChoice::Path(self.root.join(path.relative())),
         };
         let is_selected = self.chosen_dir.is_some() || self.program_dir.is_some();
@@ -62,6 +64,11 @@ impl BuildUnderTest {
             outdir,
             shell_dir,
         }
+    }
+
+    fn lacks_moved_engine(&self) -> bool {
+        let placement = self.engine.as_ref().map(|engine| &engine.placement);
+        matches!(placement, Some(Placement::Moved(path)) if !flotilla_os::files::program_file(path).exists())
     }
 
     /// Returns the engine that identifies this build in the history. `is_used` says whether any
