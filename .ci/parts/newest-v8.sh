@@ -22,3 +22,13 @@ if grep -vE "^Running tests for |^[0-9]+ tests: |^[0-9]+ of [0-9]+ .*tests, |^ru
   echo "error: a green run printed the lines above, besides its header, progress and summary" >&2
   exit 1
 fi
+
+# A debug build takes long to list its unit tests, so the query and we may each only ask once.
+sed -i "1a echo >>$logs/v8-newest-listings" "$tree/out/release/v8_unittests"
+: >"$logs/v8-newest-listings"
+"$RUNNER" --root "$tree" --no-config --outdir out/release --list unittests >/dev/null
+listings=$(wc -l <"$logs/v8-newest-listings")
+if ((listings > 2)); then
+  echo "error: v8_unittests was listed $listings times" >&2
+  exit 1
+fi
