@@ -330,7 +330,7 @@ fn without_an_identity_only_start_makes_one() {
             &["peerd start"],
         );
     }
-    machine.refused(&["stop"], 1, &["peerd start"]);
+    machine.refused(&["stop"], 1, &["peerd is not running"]);
     machine.refused(&["log"], 1, &["peerd start"]);
     assert!(!machine.path("").exists());
     assert!(machine.start(&[]).contains("created a new identity"));
