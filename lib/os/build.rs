@@ -7,7 +7,8 @@ use std::{env, fs, io};
 const SOURCE: &str = "src/process/preload/library.rs";
 
 fn main() -> io::Result<()> {
-    println!("cargo::rerun-if-changed={SOURCE}");
+    // The library also includes `protocol.rs`.
+    println!("cargo::rerun-if-changed=src/process/preload");
     let variable = |name| env::var(name).unwrap_or_default();
     let library = PathBuf::from(variable("OUT_DIR")).join("preload.so");
     // The library relies on the constants and the calling conventions of these targets.
