@@ -195,7 +195,7 @@ fn keys_of_table(schema: &Value, table: &Value, prefix: &str, level: &str) -> St
             continue;
         };
         let inner = match heading.as_str() {
-            // It has the keys of `[judge]`, which are already listed.
+            // This table has the keys of `[judge]`, which are already listed.
             "[override.judge]" => String::new(),
             _ => keys_of_table(schema, inner, &format!("{prefix}{name}."), level),
         };

@@ -19,7 +19,7 @@ use crate::runner::config::other_owner_of_path;
 const HEADING: &str = "# The tests of this project, for Flotilla's `runner`. Each key is an option of `runner --help-all`.\n";
 
 /// One key of `runner.toml`.
-pub(super) struct Setting {
+pub(super) struct SettingLine {
     key: &'static str,
     value: Value,
     comment: &'static str,
@@ -27,7 +27,7 @@ pub(super) struct Setting {
     is_example: bool,
 }
 
-impl Setting {
+impl SettingLine {
     fn new(key: &'static str, value: impl Into<Value>, comment: &'static str) -> Self {
         Self {
             key,
@@ -85,7 +85,7 @@ impl ExistingSettings {
     }
 
     /// Appends the settings that the file lacks, or prints them if they can't be appended.
-    fn complete(&self, mut settings: Vec<Setting>) -> Result<(), CommandError> {
+    fn complete(&self, mut settings: Vec<SettingLine>) -> Result<(), CommandError> {
         // A run reads the default list anyway.
         let default_list = Value::from(vec![KNOWN_FAILURES]);
         settings.retain(|setting| {
@@ -96,7 +96,7 @@ impl ExistingSettings {
                 "{SETTINGS_FILE} lacks nothing, and was not changed.\n"
             ))?);
         };
-        let added = String::from_iter(settings.iter().map(Setting::paragraph));
+        let added = String::from_iter(settings.iter().map(SettingLine::paragraph));
         // After a table, the keys would belong to that table. In UTF-16, they would be garbage.
         let whole = format!("{}{added}", self.text).parse::<Table>();
         let fits = whole.is_ok_and(|whole| whole.contains_key(first.key))
@@ -120,7 +120,7 @@ impl ExistingSettings {
     }
 }
 
-fn print_lines(heading: &str, settings: &[Setting]) -> Result<(), CommandError> {
+fn print_lines(heading: &str, settings: &[SettingLine]) -> Result<(), CommandError> {
     let mut text = format!("{heading}:\n");
     for setting in settings.iter().filter(|setting| !setting.is_example) {
         text += &format!("  {}\n", untrusted_text(setting.line(), LONG));
@@ -146,19 +146,19 @@ impl Project {
         if let Some(existing) = &self.existing {
             return existing.complete(settings);
         }
-        let paragraphs = String::from_iter(settings.iter().map(Setting::paragraph));
+        let paragraphs = String::from_iter(settings.iter().map(SettingLine::paragraph));
         create(Path::new(SETTINGS_FILE), &format!("{HEADING}{paragraphs}"))?;
         print_lines(&format!("Wrote {SETTINGS_FILE}"), &settings)
     }
 
-    fn settings(&self) -> Vec<Setting> {
+    fn settings(&self) -> Vec<SettingLine> {
         let mut settings = Vec::new();
         if (self.wants_test262() || self.has_javascript_engine) && !self.has_users_test262 {
             let dir = portable(self.test262_dir());
-            let checkout = Setting::new("test262", dir, "The checkout of test262.");
+            let checkout = SettingLine::new("test262", dir, "The checkout of test262.");
             settings.push(checkout.example_if(!self.wants_test262()));
             let comment = "Its commit, which `runner --fetch` checks out.";
-            let pin = |commit: &str| Setting::new("test262-commit", commit, comment);
+            let pin = |commit: &str| SettingLine::new("test262-commit", commit, comment);
             match &self.test262_commit {
                 Some(commit) => settings.push(pin(commit.as_str())),
                 None if self.test262.is_none() => settings.push(pin("FULL-HASH").example_if(true)),
@@ -167,10 +167,10 @@ impl Project {
         }
         if let Some(checkout) = &self.wpt {
             let comment = "The checkout of the Web Platform Tests.";
-            settings.push(Setting::new("wpt", portable(checkout), comment));
+            settings.push(SettingLine::new("wpt", portable(checkout), comment));
         }
         let engine = |path: &Path| {
-            Setting::new(
+            SettingLine::new(
                 "shell",
                 portable(path),
                 "The engine to test: a path, or a name in PATH.",
@@ -190,7 +190,7 @@ impl Project {
         }
         let flags = &self.command.extra_flags;
         if !flags.is_empty() && !self.has_flags_in_host {
-            settings.push(Setting::new(
+            settings.push(SettingLine::new(
                 "extra-flags",
                 flags.clone(),
                 "The engine's arguments.",
@@ -198,20 +198,24 @@ impl Project {
         }
         if let Some(prefix) = &self.command.command_prefix {
             let comment = "The command that starts the engine.";
-            settings.push(Setting::new("command-prefix", &**prefix, comment));
+            settings.push(SettingLine::new("command-prefix", &**prefix, comment));
         }
         if self.has_host {
             let comment = "How tests run on it; see `runner host --help`.";
-            settings.push(Setting::new("host", HOST_FILE, comment));
+            settings.push(SettingLine::new("host", HOST_FILE, comment));
         }
         if !self.gtest.is_empty() {
             let comment =
                 "GoogleTest binaries. Each is a suite. Add new ones here: only these run.";
-            settings.push(Setting::new("gtest", portable_list(&self.gtest), comment));
+            settings.push(SettingLine::new(
+                "gtest",
+                portable_list(&self.gtest),
+                comment,
+            ));
         }
         if !self.skip_lists.is_empty() {
             let lists = portable_list(&self.skip_lists);
-            settings.push(Setting::new(
+            settings.push(SettingLine::new(
                 "skip-list",
                 lists,
                 "Tests and features to skip.",
@@ -219,7 +223,11 @@ impl Project {
         }
         let lists = [&self.expectations[..], &[KNOWN_FAILURES.into()]].concat();
         let comment = "Tests that are known to fail. Later files override earlier ones.";
-        settings.push(Setting::new("expectations", portable_list(&lists), comment));
+        settings.push(SettingLine::new(
+            "expectations",
+            portable_list(&lists),
+            comment,
+        ));
         settings
     }
 }

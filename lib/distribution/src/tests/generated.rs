@@ -410,8 +410,10 @@ impl Sample {
             if named_files.contains(&origin) {
                 continue;
             }
-            let rel_path = origin.strip_prefix(root).ok().filter(|_| needs_project);
-            let rel_path = rel_path.unwrap_or_else(|| panic!("the unnamed {shown} arrives"));
+            let rel_path = match origin.strip_prefix(root) {
+                Ok(rel_path) if needs_project => rel_path,
+                _ => panic!("the unnamed {shown} arrives"),
+            };
             assert!(
                 !self.ignores(rel_path) || self.engine_reaches(rel_path),
                 "the ignored {shown} arrives"

@@ -271,8 +271,8 @@ impl ExpectationsFile {
                 && !entry.text.ends_with('/')
             {
                 entry.tests = tests_of(&entry.text);
-                // A test's name must not excuse another suite's test, even if it is their file's
-                // path.
+                // If the text is a test's name as well as a path, it only means that test. Other
+                // suites that run the same file must not get its expectation.
                 if entry.tests.contains(&entry.text) {
                     entry.tests = vec![entry.text.clone()];
                 }

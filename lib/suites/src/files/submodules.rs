@@ -117,7 +117,7 @@ pub fn submodules(root: &Path) -> Vec<Submodule> {
 }
 
 /// Returns the shell command, to be run in `root`, that fetches the repository at `url` into `dir`.
-/// It fetches the latest commit unless `dir` is a submodule or `commit` is given.
+/// The command fetches the latest commit unless `dir` is a submodule or `commit` is given.
 pub fn fetch_command(root: &Path, dir: &Path, url: &str, commit: Option<&CommitHash>) -> String {
     let dir = root.join(dir);
     if let Some(submodule) = submodules(root).iter().find(|known| known.path == dir) {

@@ -1,8 +1,8 @@
 //! The library that turns an unchanged engine into a fork server. `build.rs` compiles it on its
 //! own.
 //!
-//! It wraps the C library's functions that open or examine a file. When the engine first passes the
-//! test's path to one of them, the wrapper *pauses*: it serves the requests of
+//! This library wraps the C library's functions that open or examine a file. When the engine first
+//! passes the test's path to one of them, the wrapper *pauses*: it serves the requests of
 //! `unix/fork_server.rs` instead of returning, and each fork continues with the original call.
 //!
 //! Before its first request, the slot waits for one number: the descriptor of the socket if the

@@ -25,9 +25,9 @@ use crate::process::{
 /// What a server had done when it paused.
 #[derive(Default)]
 pub(super) struct PauseState {
-    /// Its standard output and standard error, with which those of each fork begin.
+    /// The server's standard output and standard error, with which those of each fork begin.
     pub output: [Vec<u8>; 2],
-    /// Its program and libraries, as they were then.
+    /// The server's program and libraries as they were at the pause, for noticing a rebuild.
     code_files: Vec<(PathBuf, FileStamp)>,
 }
 
@@ -146,7 +146,7 @@ fn check_is_alone(server: &PersistentProcess, dir: &Path) -> Result<(), ForkObst
 /// Returns the files whose code a process has mapped.
 ///
 /// # Errors
-/// It has memory through which one fork could affect the next.
+/// The process has memory through which one fork could affect the next.
 fn mapped_code(dir: &Path) -> Result<BTreeSet<PathBuf>, ForkObstacle> {
     let mut files = BTreeSet::new();
     for line in fs::read_to_string(dir.join("maps"))?.lines() {
